@@ -37,6 +37,10 @@ pub enum Planted {
     EarlyAppendsDropped,
     /// A new leader sends a standby the records that openraft chooses, few enough at a time for the short logs of a run.
     StandbyGetsOldRecords,
+    /// A standby forgets its agreement to a promotion when it restarts.
+    AgreementForgotten,
+    /// The founder of a promotion starts although the former site has served since.
+    FounderNeverStops,
     /// A node takes its own wall clock for that of the majority.
     OwnClockDecides,
     /// A node that led before its stop continues in the same term.

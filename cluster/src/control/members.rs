@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use placement::topology::{ChangeRefused, MembersVersion, TopologyChange};
 use placement::{GroupId, NodeId};
 use tokio::sync::mpsc;
@@ -30,8 +29,6 @@ pub struct Members {
     pub(super) requests: mpsc::Sender<ChangeRequest>,
     pub(super) groups: OpenGroups,
     pub(super) discovery: Arc<DiscoveryClient>,
-    /// At a standby: the founder of the promotion that it has agreed to, and until when.
-    pub(super) agreed: Arc<Mutex<Option<(NodeId, Instant)>>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -93,7 +90,7 @@ impl Members {
         groups: OpenGroups,
         discovery: Arc<DiscoveryClient>,
     ) -> Members {
-        Members { local, requests, groups, discovery, agreed: Arc::default() }
+        Members { local, requests, groups, discovery }
     }
 
     /// Asks every member; takes as long as the slowest answer, at most 0.5 s, or 1.5 s with a second site.

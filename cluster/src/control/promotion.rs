@@ -3,19 +3,18 @@
 //!
 //! A majority of the standbys, and all that answer, must agree to the same founder. The founder does not answer
 //! while it restores, so a repeated command would otherwise choose another one, and each would found a cluster.
-
-use std::time::Duration;
+//! `membership/agreement` keeps the agreement, and decides when it ends.
 
 use placement::NodeId;
 use tokio::time::Instant;
+use tracing::{info, warn};
 
 use crate::control::members::Members;
 use crate::machine;
-use crate::membership::node_info::Answer;
+use crate::membership::agreement::Agreement;
+use crate::membership::node_info::{Answer, newest_topology};
 use crate::membership::succession::{has_majority, successor};
 
-/// Longer than the founder needs.
-const AGREEMENT: Duration = Duration::from_secs(600);
 /// In milliseconds. The founder's clock alone decides the length of the outage, and the first positions and epochs.
 pub(super) const MAX_CLOCK_ERROR: u64 = 300_000;
 
@@ -37,9 +36,14 @@ pub enum NotPromoted {
     #[error("this site has been promoted already")]
     Done,
     #[error(
-        "{0} is being promoted: wait for it. If it is lost or has given up, try again in 10 minutes, or restart the other standbys first"
+        "{0} is being promoted: wait for it, or start it. If it is lost, run `vedette ctl site withdraw` first, which loses the \
+         changes that it has acknowledged"
     )]
     OtherFounder(String),
+    #[error("another command has changed the agreement to a promotion meanwhile: repeat this command")]
+    Overtaken,
+    #[error("the agreement to a promotion cannot be saved: {0}; check that disk, or stop that standby")]
+    NotSaved(String),
 }
 
 impl Members {
@@ -70,28 +74,47 @@ impl Members {
         }
         let mut answers = self.discovery.ask_members(&self.local).await;
         // During a switchover the majority of this node's own site counts too.
-        answers.push(Answer {
-            name: topology.name_of(me),
-            address: String::new(),
-            info: Ok(self.local.info()),
-        });
+        answers.push(Answer::own(self.local.info()));
         if successor(topology.cluster, &answers).is_some() {
             return Err(NotPromoted::Done);
         }
         if has_majority(&topology, &answers) {
             return Err(NotPromoted::StillServes);
         }
-        let mut agreed = self.agreed.lock();
-        let now = Instant::now();
-        match agreed
-            .filter(|(other, until)| *other != founder && now < *until && topology.is_promotable(*other))
+        let earlier = self.local.agreement().get();
+        let earlier_founder = earlier.as_ref().map(|earlier| earlier.founder);
+        if let Some(other) =
+            earlier_founder.filter(|other| *other != founder && topology.is_promotable(*other))
         {
-            Some((other, _)) => Err(NotPromoted::OtherFounder(topology.name_of(other))),
-            None => {
-                *agreed = Some((founder, now + AGREEMENT));
-                Ok(())
-            }
+            return Err(NotPromoted::OtherFounder(topology.name_of(other)));
         }
+        let agreement = Agreement {
+            cluster: topology.cluster,
+            // Another standby may be ahead, and the founder must not take that for a change since the promotion.
+            version: newest_topology(&answers, topology.cluster).unwrap_or(&topology).version,
+            founder,
+            founder_name: topology.name_of(founder),
+        };
+        self.replace_agreement(earlier, Some(agreement)).await?;
+        info!(founder = topology.name_of(founder), "This standby has agreed to a promotion");
+        Ok(())
+    }
+
+    /// Withdraws the agreement on an operator's command, so that another standby can be promoted, or the former site can start.
+    pub async fn withdraw_agreement(&self) -> Result<(), NotPromoted> {
+        let Some(agreement) = self.local.agreement().get() else { return Ok(()) };
+        let mut answers = self.discovery.ask_members(&self.local).await;
+        answers.push(Answer::own(self.local.info()));
+        if successor(agreement.cluster, &answers).is_some() {
+            return Err(NotPromoted::Done);
+        }
+        let founder = agreement.founder_name.clone();
+        self.replace_agreement(Some(agreement), None).await?;
+        warn!(
+            founder,
+            "An operator has withdrawn a promotion; the changes that its founder has acknowledged are lost"
+        );
+        Ok(())
     }
 
     /// Returns whether this node has agreed to found the next cluster itself.
@@ -99,9 +122,21 @@ impl Members {
         self.agreed_founder() == Some(self.local.identity().id)
     }
 
-    /// An agreement also ends when its founder has joined the serving site again, which it does under a new id.
+    /// An agreement does not count once its founder has joined the serving site again, which it does under a new id.
     pub fn agreed_founder(&self) -> Option<NodeId> {
-        let (founder, until) = (*self.agreed.lock())?;
-        (Instant::now() < until && self.local.topology().is_promotable(founder)).then_some(founder)
+        let founder = self.local.agreement().get()?.founder;
+        self.local.topology().is_promotable(founder).then_some(founder)
+    }
+
+    async fn replace_agreement(
+        &self,
+        earlier: Option<Agreement>,
+        new: Option<Agreement>,
+    ) -> Result<(), NotPromoted> {
+        match self.local.agreement().replace(earlier, new).await {
+            Ok(true) => Ok(()),
+            Ok(false) => Err(NotPromoted::Overtaken),
+            Err(error) => Err(NotPromoted::NotSaved(error.to_string())),
+        }
     }
 }

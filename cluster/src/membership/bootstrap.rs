@@ -70,6 +70,15 @@ pub enum WaitReason {
     Promotion(String),
 }
 
+/// The remedy for two clusters of which neither replaces the other. Both clusters give the same text, so it prefers neither.
+const CHOOSE_CLUSTER: &str = "Choose the cluster to keep; the changes that only the other cluster has acknowledged are lost. Stop all \
+    managers of that other cluster, move their data folders aside, and start them";
+
+/// The remedy for a founder beside the running cluster that it was to replace.
+const CHOOSE_FOUNDER: &str = "To keep the running cluster, move this data folder aside and start this manager: that loses the changes \
+    which only this folder has. To keep this folder, stop the managers of the running cluster, remove the file `restore.refused` from \
+    this folder, and start this manager before them: that loses the changes which only the running cluster has, so back it up first";
+
 /// Why a node must not start or continue. Most of these need an operator.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StartRefusal {
@@ -77,25 +86,26 @@ pub enum StartRefusal {
         "{0} was configured with other members, other addresses or another number of groups than this node"
     )]
     ListsDiffer(String),
-    #[error("the members belong to different clusters: {0} and {1}")]
+    #[error("the members belong to different clusters: {0} and {1}. {CHOOSE_CLUSTER}")]
     TwoClusters(ClusterId, ClusterId),
-    #[error(
-        "this node belongs to cluster {ours}, the other members to cluster {theirs}: stop the managers of the cluster that you do not \
-         want, and start them with empty data folders"
-    )]
+    #[error("this node belongs to cluster {ours}, the other members to cluster {theirs}. {CHOOSE_CLUSTER}")]
     AnotherCluster { ours: ClusterId, theirs: ClusterId },
     #[error(
-        "this node belongs to cluster {ours}, which the restored or promoted cluster {theirs} has replaced; it joins that one when it starts"
+        "this node belongs to cluster {ours}, which the restored or promoted cluster {theirs} has replaced; it joins that one when it \
+         starts, and the changes that only cluster {ours} has are lost"
     )]
     Replaced { ours: ClusterId, theirs: ClusterId },
     #[error(
-        "this node was restored from cluster {0}, but a majority of that cluster runs and may have newer data: empty this data \
-         folder to join it. To replace it, stop its managers, and remove the file `restore.refused` from this data folder"
+        "this node was restored from cluster {0}, but a majority of that cluster runs and may have newer data. {CHOOSE_FOUNDER}"
     )]
     NotLost(ClusterId),
     #[error(
-        "this restore was refused before, because its cluster ran and may have newer data: empty this data folder to join that \
-         cluster. To replace it, stop its managers, and restore again or remove the file `restore.refused` from this data folder"
+        "this manager was promoted, but cluster {0} has served since, and each may have acknowledged changes that the other lacks. \
+         {CHOOSE_FOUNDER}"
+    )]
+    PromotionOvertaken(ClusterId),
+    #[error(
+        "this restore was refused before, because another cluster has served since the restore or the promotion. {CHOOSE_FOUNDER}"
     )]
     RefusedRestore,
     #[error(
@@ -283,7 +293,7 @@ impl fmt::Display for WaitReason {
                 "waiting for a member that has the data of the cluster: {} belonged to one and set their stores aside; \
                  start a member that still has its data, and add it to `manager.members` if it is not there; \
                  if none has, stop them and move what is in the newest `quarantine-` folder \
-                 back on a majority; or empty all data folders, quarantine included, to start over",
+                 back on a majority; or empty all data folders, quarantine included, to start over, which loses all data",
                 who.join(", ")
             ),
             WaitReason::Founder(name) => write!(f, "waiting for {name} to found the cluster"),
@@ -297,7 +307,7 @@ impl fmt::Display for WaitReason {
             WaitReason::Promotion(name) => write!(
                 f,
                 "waiting for {name}, which was being promoted and may have founded a cluster that replaces this one: start it. \
-                 If its data is lost, start it with an empty data folder, or restart the other standbys"
+                 If it is lost, run `vedette ctl site withdraw` at its site, which loses the changes that it has acknowledged"
             ),
             WaitReason::NameRemoved(name) => write!(
                 f,

@@ -135,6 +135,9 @@ pub const BACKUP_HEALTH: &str = "backup-health";
 /// The file by which the consumer marks a restored folder.
 pub const RESTORE_MARK: &str = "restore.done";
 
+/// The file with a standby's agreement to a promotion.
+pub const AGREEMENT: &str = "promotion.agreed";
+
 /// Where a restore writes the new files while the data folder still has the earlier ones.
 pub const STAGING: &str = "restored.unfinished";
 
@@ -211,7 +214,7 @@ pub fn empty_folder(data: &Path) -> io::Result<()> {
     let aside = numbers(data)?.into_iter().map(|number| format!("{PREFIX}{number}"));
     for name in OURS
         .into_iter()
-        .chain([disk_space::RESERVE, HISTORY_FOLDER, BACKUP_HEALTH, RESTORE_MARK, REFUSED_RESTORE])
+        .chain([disk_space::RESERVE, HISTORY_FOLDER, BACKUP_HEALTH, RESTORE_MARK, REFUSED_RESTORE, AGREEMENT])
         .map(str::to_owned)
         .chain(aside)
     {

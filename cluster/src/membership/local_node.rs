@@ -16,6 +16,7 @@ use crate::clocks::SharedWallClocks;
 use crate::clocks::alarm::Alarm;
 use crate::config::{DeclaredMember, NodeConfig, lowest_level};
 use crate::machine;
+use crate::membership::agreement::AgreementFile;
 use crate::membership::data_folder::Identity;
 use crate::membership::node_info::{NodeInfo, recency};
 use crate::secrets::{Keys, Nonce, PROOF};
@@ -66,8 +67,7 @@ struct Shared {
     rivals: Mutex<Vec<String>>,
     /// When the last request of another node arrived.
     reached_at: Mutex<Option<Instant>>,
-    /// See [`NodeInfo::agreed_founder`].
-    agreed_founder: Mutex<Option<NodeId>>,
+    agreement: AgreementFile,
 }
 
 /// Identifies the sender; part of every message between nodes.
@@ -119,7 +119,7 @@ impl LocalNode {
             replaced: AtomicBool::new(false),
             rivals: Mutex::default(),
             reached_at: Mutex::default(),
-            agreed_founder: Mutex::default(),
+            agreement: AgreementFile::new(&config.data),
         }));
         local.follow_topology();
         local
@@ -158,7 +158,7 @@ impl LocalNode {
             set_aside,
             topology,
             moved: moved.into_iter().collect(),
-            agreed_founder: *self.0.agreed_founder.lock(),
+            agreed_founder: self.0.agreement.get().map(|agreement| agreement.founder),
         }
     }
 
@@ -383,8 +383,8 @@ impl LocalNode {
         self.0.reached_at.lock().is_some_and(|at| at.elapsed() < REACHABLE_FOR)
     }
 
-    pub fn set_agreed_founder(&self, founder: Option<NodeId>) {
-        *self.0.agreed_founder.lock() = founder;
+    pub fn agreement(&self) -> &AgreementFile {
+        &self.0.agreement
     }
 
     pub fn rivals(&self) -> Vec<String> {

@@ -11,8 +11,10 @@
 //! | `member_changes` | the rules to add, replace, drain and remove members |
 //! | `reconfiguration` | changes the voters of each Raft group to match the topology |
 //! | `succession` | relates a restored or promoted cluster to the lost one |
+//! | `agreement` | a standby's agreement to a promotion, on the disk; stops a founder that another cluster has overtaken |
 //! | `releases` | refuses to run beside a release before the previous one |
 
+pub mod agreement;
 pub mod bootstrap;
 pub mod data_folder;
 pub mod discovery_client;

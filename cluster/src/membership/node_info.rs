@@ -32,7 +32,7 @@ pub struct NodeInfo {
     pub topology: Option<Topology>,
     /// Members that reported a newer address to it than its topology has.
     pub moved: Vec<(NodeId, Member)>,
-    /// The founder of a promotion that it has agreed to since it last had leaders.
+    /// The founder of a promotion that it has agreed to; see `agreement`.
     pub agreed_founder: Option<NodeId>,
 }
 
@@ -68,6 +68,11 @@ impl NodeInfo {
 }
 
 impl Answer {
+    /// Returns the answer that this node would give, for a count that includes this node.
+    pub fn own(info: NodeInfo) -> Answer {
+        Answer { name: info.name.clone(), address: String::new(), info: Ok(info) }
+    }
+
     /// Returns the answer if it came from the expected node. Where names are resolved to addresses that move, an
     /// address may lead to another node for a while.
     pub fn expected(&self) -> Option<&NodeInfo> {

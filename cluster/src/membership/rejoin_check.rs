@@ -107,7 +107,8 @@ pub fn wait_for_standbys(
     answers: &[Answer],
     waited: Duration,
 ) -> Option<WaitReason> {
-    if own.standby.contains(&me.id) {
+    // During a switchover a voter may have agreed to a promotion. It must start, or no command could withdraw its agreement.
+    if own.standby.contains(&me.id) || me.agreed_founder.is_some() {
         return None;
     }
     // This wait has no limit: the founder's return would discard all changes that this site accepts until then.
@@ -291,6 +292,16 @@ mod tests {
         assert_eq!(reason(Some(NodeId(9)), no_answer("c")), Some(WaitReason::Promotion("c".into())));
         assert_eq!(reason(Some(NodeId(9)), answer_of(&node("c", 10))), None, "its disk is empty");
         assert_eq!(reason(None, no_answer("c")), None);
+    }
+
+    #[test]
+    fn a_voter_that_has_agreed_to_a_promotion_during_a_switchover_does_not_wait_for_the_founder() {
+        let topology = bootstrapped(&initial(1, &[&node("a", 7), &node("b", 3), &node("c", 9)]));
+        let agreed =
+            |name, id| NodeInfo { agreed_founder: Some(NodeId(9)), ..with(&node(name, id), &topology) };
+        let answers = [answer_of(&agreed("b", 3)), no_answer("c")];
+
+        assert_eq!(wait_for_standbys(&agreed("a", 7), &topology, &answers, Duration::ZERO), None);
     }
 
     #[test]

@@ -34,6 +34,7 @@ use crate::membership::succession::without_lost;
 use crate::node::Node;
 use crate::node::follow::Follow;
 use crate::node::service::Service;
+use crate::planted::Planted;
 use crate::start_error::{StartError, blocking};
 use crate::topology::{copy, wire};
 
@@ -57,7 +58,7 @@ pub struct Startup {
 type StartedNode = (Node, Vec<(Group, GroupEvents)>);
 
 impl Startup {
-    /// Opens the data folder and reads the identity in it. Needs no other node.
+    /// Opens the data folder and reads the identity in it. Needs no other node, but the founder of an unfinished promotion asks them once.
     pub fn open(config: NodeConfig) -> BoxFuture<'static, Result<Startup, StartError>> {
         Box::pin(Startup::open_folder(config))
     }
@@ -68,7 +69,11 @@ impl Startup {
         let OpenedFolder { identity, topology, was_reset } = open_folder(&config).await?;
         info!(name = identity.name, id = %identity.id, incarnation = identity.incarnation, "This node");
         let local = LocalNode::new(&config, identity, topology);
-        Ok(Startup {
+        if !Planted::AgreementForgotten.is_on() {
+            let agreement = local.agreement().clone();
+            blocking(move || Ok(agreement.load()?)).await?;
+        }
+        let startup = Startup {
             service: Service::new(local.clone(), config.limits.standby_bytes),
             discovery_service: DiscoveryService::new(local.clone()),
             discovery: DiscoveryClient::default(),
@@ -76,7 +81,42 @@ impl Startup {
             config,
             local,
             was_reset,
+        };
+        startup.check_promotion_before_answering().await?;
+        Ok(startup)
+    }
+
+    /// A cluster that has begun replaces the former cluster with its first answer to a manager or a dispatcher. So its founder checks
+    /// before it answers. A cluster that has not begun replaces nothing, and `rejoin` checks its founder.
+    async fn check_promotion_before_answering(&self) -> Result<(), StartError> {
+        let own = self.local.topology();
+        let agreement = self.local.agreement().get();
+        if own.is_bootstrapped() && agreement.is_some_and(|agreement| own.cluster.succeeds(agreement.cluster))
+        {
+            let answers = self.discovery.ask_known_nodes(&self.local, &self.config.declared).await;
+            self.check_promotion(&answers).await?;
+        }
+        Ok(())
+    }
+
+    /// Refuses the start of a founder if another cluster has served since its promotion.
+    async fn check_promotion(&self, answers: &[Answer]) -> Result<(), StartError> {
+        let agreement = self.local.agreement().get().filter(|_| !Planted::FounderNeverStops.is_on());
+        let Some(agreement) = agreement else { return Ok(()) };
+        let Some(other) = agreement.overtaken_by(&self.local.info(), answers) else { return Ok(()) };
+        self.refuse_later_starts().await?;
+        // With the agreement the founder would be refused again after the operator has chosen it.
+        self.local.agreement().replace(Some(agreement), None).await?;
+        Err(StartRefusal::PromotionOvertaken(other).into())
+    }
+
+    async fn refuse_later_starts(&self) -> Result<(), StartError> {
+        let path = self.config.data.clone();
+        let restored = self.local.topology().cluster;
+        blocking(move || {
+            data_folder::refuse_restore(&path, restored).map_err(|error| StartError::Storage { path, error })
         })
+        .await
     }
 
     /// Returns the gRPC services that other nodes call; mount them on the server (see `server`) before `run`.
@@ -144,6 +184,9 @@ impl Startup {
     ) -> Result<Option<WaitReason>, StartError> {
         match rejoin_check::decide(me, own, &self.config.declared, answers, Phase::Start) {
             RejoinAction::Continue => {
+                if !own.is_bootstrapped() {
+                    self.check_promotion(answers).await?;
+                }
                 if let Some(waiting) = rejoin_check::wait_for_standbys(me, own, answers, waited) {
                     return Ok(Some(waiting));
                 }
@@ -162,13 +205,7 @@ impl Startup {
             }
             RejoinAction::UseNewId(refusal) => self.use_new_id(refusal).await.map(Some),
             RejoinAction::Refuse(refusal @ StartRefusal::NotLost(_)) => {
-                let path = self.config.data.clone();
-                let restored = own.cluster;
-                let mark = move || {
-                    data_folder::refuse_restore(&path, restored)
-                        .map_err(|error| StartError::Storage { path, error })
-                };
-                blocking(mark).await?;
+                self.refuse_later_starts().await?;
                 Err(refusal.into())
             }
             RejoinAction::Refuse(refusal) => Err(refusal.into()),

@@ -124,8 +124,15 @@ pub async fn recheck_membership(local: LocalNode, declared: Declared, ended: wat
             () = tokio::time::sleep(ASK_UNPROMPTED), if has_other_site || admits_old_builds => {}
             changed = changes.changed() => if changed.is_err() { return },
         }
+        // Answers from before an agreement must not end it.
+        let agreement = local.agreement().get();
         let answers = discovery.ask_known_nodes(&local, &declared).await;
         let me = local.info();
+        if let Some(ended) = agreement.filter(|agreement| agreement.has_ended(&me, &answers))
+            && let Err(error) = local.agreement().replace(Some(ended), None).await
+        {
+            warn!(%error, "Cannot remove the agreement to a promotion that has ended");
+        }
         let own = local.topology();
         let rivals = Vec::from_iter(succession::rivals(own.cluster, &site, &answers));
         if !rivals.is_empty() && local.rivals().is_empty() {
@@ -230,12 +237,6 @@ pub async fn report_majority(groups: OpenGroups, peers: Peers, members: Members)
         }
         if majority.is_lost {
             peers.local.request_recheck();
-            // The report outlasts the agreement, because the founder may return with its new cluster at any time.
-            if let Some(founder) = members.agreed_founder() {
-                peers.local.set_agreed_founder(Some(founder));
-            }
-        } else {
-            peers.local.set_agreed_founder(None);
         }
     }
 }

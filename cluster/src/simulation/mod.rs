@@ -11,7 +11,7 @@
 //!
 //! `SIM_FROM=0 SIM_SEEDS=1000 cargo test --release -p cluster --lib every_seed -- --nocapture` plays more seeds; those from 1000 on split groups,
 //! those from 2000 on also move them between the hosts, those from 3000 on end with the promotion of a second site, and those from 4000
-//! on play only that. In those from 5000 on a host returns in another state, and then a second host fails.
+//! on play only that, from 4900 on with a founder that fails. In those from 5000 on a host returns in another state, and then a second host fails.
 //! Those from 6000 on interrupt a split before the new group has a snapshot. In those from 7000 on a busy leader delays entries.
 //! `RUST_LOG=cluster=info` adds the log of the nodes to the report of a failure.
 //!
@@ -53,6 +53,8 @@ const PLANTS: &[Planted] = &[
     Planted::RestoreSkipsChild,
     Planted::EarlyAppendsDropped,
     Planted::StandbyGetsOldRecords,
+    Planted::AgreementForgotten,
+    Planted::FounderNeverStops,
     Planted::OwnClockDecides,
     Planted::LeadershipResumed,
     Planted::OlderDiskVotes,
@@ -71,6 +73,8 @@ const MOVES_FROM: u64 = 2_000;
 const PROMOTIONS_FROM: u64 = 3_000;
 /// These have no faults and no moves, and lose the site while the standby is likely to lag: after a split, or with an odd seed after a new leader.
 const LAGS_FROM: u64 = 4_000;
+/// These lose the founder during a promotion, and have no other faults.
+const LOST_FOUNDERS: Range<u64> = 4_900..5_000;
 /// These play one [`Return`] each, and have no other faults.
 const RETURNS: Range<u64> = 5_000..6_000;
 /// These have three founders, all kinds of faults, and many swaps that are not urgent everywhere.
@@ -128,6 +132,15 @@ fn a_promoted_site_lacks_at_most_the_last_second_and_the_lost_site_returns_as_it
     let (result, report) = play(PROMOTIONS_FROM, None);
 
     assert!(result.starts_with("ok") && report.contains("the first site returns"), "{report}");
+}
+
+#[test]
+fn a_founder_that_fails_during_a_promotion_and_returns_discards_no_acknowledged_swap() {
+    for seed in LOST_FOUNDERS.take(3) {
+        let (result, report) = play(seed, None);
+
+        assert!(result.starts_with("ok"), "seed {seed}:\n{report}");
+    }
 }
 
 #[test]
@@ -238,6 +251,13 @@ fn a_standby_that_lags_is_found() {
 
 #[test]
 #[ignore = "long: .ci/full planted"]
+fn a_promotion_that_is_not_durable_is_found() {
+    assert_found_among(Planted::AgreementForgotten, LOST_FOUNDERS, "serves without the founder");
+    assert_found_among(Planted::FounderNeverStops, LOST_FOUNDERS.skip(1), "has a vote or a lease");
+}
+
+#[test]
+#[ignore = "long: .ci/full planted"]
 fn a_leader_that_follows_its_own_clock_is_found() {
     assert_found(Planted::OwnClockDecides, 0, "wrong date");
 }
@@ -287,6 +307,8 @@ fn one_run() {
 
     let result = if seed >= SWITCHOVERS_FROM {
         World::run_switchovers(seed)
+    } else if LOST_FOUNDERS.contains(&seed) {
+        World::run_lost_founder(seed)
     } else if HEARTBEATS.contains(&seed) {
         World::run_heartbeats(seed)
     } else {

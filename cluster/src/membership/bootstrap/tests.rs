@@ -67,7 +67,10 @@ fn the_wait_for_quarantined_data_names_the_members_and_the_remedy() {
     let text = WaitReason::DataSetAside(vec!["b".into(), "c".into()]).to_string();
 
     assert!(text.contains(": b, c belonged to one and set their stores aside; start a member"), "{text}");
-    assert!(text.ends_with("or empty all data folders, quarantine included, to start over"), "{text}");
+    assert!(
+        text.ends_with("or empty all data folders, quarantine included, to start over, which loses all data"),
+        "{text}"
+    );
 }
 
 #[test]
