@@ -30,6 +30,9 @@ pub fn judge(observations: &Observations, verdict: &mut ClusterVerdict) {
     }
     let names_clock = findings.iter().any(|finding| finding.kind == FindingKind::ClockWrong);
     let work = observations.failing_work.iter().filter(|work| work.area != WorkArea::Clock || !names_clock);
+    // The other site is absent because it serves a second cluster, so "start its managers" would contradict that remedy.
+    let has_rival = observations.failing_work.iter().any(|work| work.area == WorkArea::Rival);
+    let work = work.filter(|work| work.area != WorkArea::AbsentSite || !has_rival);
     findings.extend(work.map(failing));
     if observations.has_time_jumped {
         let text =
@@ -143,8 +146,8 @@ fn failing(FailingWork { area, title, reason }: &FailingWork) -> Finding {
         WorkArea::AbsentSite => {
             let site = title.split_once(' ').map_or("", |(_, name)| name);
             let text = "No site can take over: no manager of the other site in `manager.members` has joined.";
-            let remedy =
-                "Start its managers, or read their logs. If the site is given up, delete it from that list.";
+            let remedy = "Start its managers, or read their logs; they lose the changes that this cluster lacks. If the site is given up, \
+                delete it from that list.";
             return FindingKind::StandbySiteDown.at(ServicePart::Site(site.to_owned()), text, remedy);
         }
         WorkArea::Certificate => {
@@ -174,7 +177,8 @@ fn second_cluster(manager: &str) -> Finding {
     let text = format!(
         "Both sites were promoted: {manager} serves a second cluster, so phones can show wrong states."
     );
-    let remedy = "Stop all managers of one site, then follow \"Both sites were promoted\" in docs/sites.md.";
+    let remedy = "Choose the site to keep; the changes that only the other site has acknowledged are lost. Stop all managers of that other \
+        site, then follow \"Both sites were promoted\" in docs/sites.md.";
     FindingKind::SecondCluster.at(ServicePart::Manager(manager.to_owned()), text, remedy)
 }
 

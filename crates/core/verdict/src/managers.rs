@@ -51,8 +51,8 @@ fn silent_founder(member: &ObservedMember) -> Finding {
     let text =
         format!("Standby {name} does not answer. It was being promoted, and may have founded a new cluster.");
     let remedy = format!(
-        "Start it to complete the promotion; the other site then loses its later changes. To keep that site instead, first move the \
-         data folder of {name} aside."
+        "Start it to complete the promotion; the other site then loses its later changes. If it is lost, or to keep that site, run \
+         `vedette ctl site withdraw`, which loses the changes that {name} has acknowledged."
     );
     FindingKind::StandbyDown.at(member.part(), text, remedy)
 }
@@ -165,7 +165,12 @@ fn standby_site(observations: &Observations, groups: &[GroupState<'_>], verdict:
         verdict.tolerance.sites = usize::from(has_serving_site && !groups.iter().any(GroupState::is_lost));
         return;
     };
-    let remedy = "Check the standbys and the network between the sites.";
+    let remedy = if 2 * answering.len() < standbys.len() {
+        "Check the standbys and the network between the sites. If that site may have been promoted, take a backup first: this site \
+         loses its later changes when it meets the new cluster."
+    } else {
+        "Check the standbys and the network between the sites."
+    };
     verdict.findings.push(FindingKind::StandbySiteDown.at(
         ServicePart::Site(first.site.clone()),
         text,

@@ -256,6 +256,32 @@ fn a_manager_of_a_second_cluster_is_named() {
 }
 
 #[test]
+fn two_promoted_sites_get_one_and_the_same_remedy() {
+    let remedies = |site: &str| -> Vec<String> {
+        let mut observed = cluster("abc", 0);
+        for (area, title) in
+            [(WorkArea::AbsentSite, format!("site {site}")), (WorkArea::Rival, format!("rival {site}-1"))]
+        {
+            observed.failing_work.push(FailingWork { area, title, reason: String::new() });
+        }
+        judge(&observed).findings.into_iter().map(|finding| finding.remedy).collect()
+    };
+
+    assert_eq!(remedies("vienna"), remedies("berlin"));
+    assert!(matches!(&remedies("vienna")[..], [remedy] if remedy.contains("are lost")));
+}
+
+#[test]
+fn the_remedy_for_a_silent_standby_site_says_what_its_promotion_would_discard() {
+    let mut observed = cluster("abc", 1);
+    observed.members[3].report = None;
+
+    let findings = judge(&observed).findings;
+
+    assert!(findings.iter().any(|finding| finding.remedy.contains("loses its later changes")));
+}
+
+#[test]
 fn a_site_that_has_not_joined_after_a_promotion_is_a_fault() {
     let mut observed = cluster("abc", 0);
     observed.failing_work.push(FailingWork {
