@@ -304,6 +304,10 @@ impl Admin for AdminService {
             true => {
                 return Err(Status::failed_precondition("this manager has not agreed to found a cluster"));
             }
+            false if founder == 0 => {
+                let withdrawn = members.withdraw_agreement().await;
+                withdrawn.map_err(|reason| Status::failed_precondition(reason.to_string()))?;
+            }
             false => {
                 let agreed = members.agree_to_promotion(NodeId(founder)).await;
                 agreed.map_err(|reason| Status::failed_precondition(reason.to_string()))?;

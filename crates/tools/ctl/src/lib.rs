@@ -271,7 +271,8 @@ meanwhile. Groups are never merged.")]
 Examples:
   vedette ctl site             the managers of both sites, and what each standby has
   vedette ctl site switchover  a planned change to the other site, which loses nothing
-  vedette ctl site promote     after the serving site was lost or stopped; it returns as the second site")]
+  vedette ctl site promote     after the serving site was lost or stopped; it returns as the second site
+  vedette ctl site withdraw    after the founder was lost during a promotion")]
     Site {
         #[command(subcommand)]
         step: Option<site::Step>,

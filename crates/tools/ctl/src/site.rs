@@ -31,12 +31,21 @@ pub enum Step {
         #[arg(long)]
         yes: bool,
     },
+    /// Give up a promotion whose founder is lost. Changes that the founder has acknowledged are lost
+    Withdraw {
+        /// Do not ask whether the founder is stopped
+        #[arg(long)]
+        yes: bool,
+    },
 }
 
 /// The founder needs some seconds for each million subscriptions.
 const PROMOTION: Duration = Duration::from_secs(300);
 const USUAL_PROMOTION: Duration = Duration::from_secs(15);
 const LOOK_EVERY: Duration = Duration::from_millis(250);
+
+const WITHDRAWN: &str = "the promotion is withdrawn, and the changes that its founder has acknowledged are lost\n\
+    Start the former site, or repeat `vedette ctl site promote`. Start the founder only with an empty data folder.";
 
 pub async fn run(
     client: &Client,
@@ -52,26 +61,39 @@ pub async fn run(
         Some(Step::Promote { yes }) => {
             super::answer(out, as_json, &promote(client, yes, as_json).await?, promoted)
         }
+        Some(Step::Withdraw { yes }) => {
+            if !yes {
+                confirm(
+                    "The changes that the founder has acknowledged since the promotion are lost. Is the founder stopped?",
+                )?;
+            }
+            client.call(routes::WITHDRAW_PROMOTION).await.map_err(with_hint_on_tokens)?;
+            super::answer(out, as_json, &serde_json::json!({ "withdrawn": true }), |_| WITHDRAWN.to_owned())
+        }
     }
 }
 
 async fn promote(client: &Client, yes: bool, as_json: bool) -> Result<Promotion, Failure> {
     if !yes {
         confirm(
-            "A site that still runs loses its later changes when it meets the new cluster. Is the serving site stopped?",
+            "Changes that have not reached the standbys are lost, and a site that still runs loses its later changes when it meets the \
+             new cluster. Is the serving site stopped?",
         )?;
     }
-    let promotion = client.call(routes::PROMOTE_SITE.body(&Promote { first_site_is_stopped: true })).await.map_err(|mut failure| {
-        if let Failure::Refused { status: 503, refusal: Refusal { hint, .. } } = &mut failure {
-            *hint = "a stored token needs a site that serves: use that of `http.token`, or --config; otherwise repeat the command".to_owned();
-        }
-        failure
-    })?;
+    let request = routes::PROMOTE_SITE.body(&Promote { first_site_is_stopped: true });
+    let promotion = client.call(request).await.map_err(with_hint_on_tokens)?;
     if !as_json {
         eprintln!("vedette: {} founds the new cluster", printable(&promotion.founder));
     }
     until_served(client, &promotion).await?;
     Ok(promotion)
+}
+
+fn with_hint_on_tokens(mut failure: Failure) -> Failure {
+    if let Failure::Refused { status: 503, refusal: Refusal { hint, .. } } = &mut failure {
+        *hint = "a stored token needs a site that serves: use that of `http.token`, or --config; otherwise repeat the command".to_owned();
+    }
+    failure
 }
 
 async fn until_served(client: &Client, promotion: &Promotion) -> Result<(), Failure> {

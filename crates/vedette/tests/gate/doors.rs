@@ -317,6 +317,7 @@ fn of_server() -> Vec<Door> {
         manage("POST", "/v1/clock/confirmation"),
         manage("POST", "/v1/groups"),
         manage("POST", "/v1/site/promotion"),
+        manage("DELETE", "/v1/site/promotion"),
         manage("POST", "/v1/site/switchover"),
         grpc(Call::LogIn, "", &[]).closed(),
         grpc(Call::GetDocument(DocumentKind::Rules.name()), "@vedette.test", &[DomainRules]),

@@ -104,6 +104,14 @@ impl Cluster {
         if done.status.success() { Ok(text) } else { Err(text) }
     }
 
+    /// Begins a promotion, and does not wait for its end. Returns the founder, or `None` after a refusal.
+    pub fn begin_promotion(&self) -> Option<Number> {
+        let headers = http::bearer(TOKEN) + "Content-Type: application/json\r\n";
+        let body = r#"{"first_site_is_stopped": true}"#;
+        let response = http::send(self.ports.http, "POST", "/v1/site/promotion", &headers, body);
+        response.json()["founder"].as_str()?.strip_prefix("manager-")?.parse().ok()
+    }
+
     /// Starts a cluster with more tables in the settings of each process.
     pub fn start_also_with(also: &str) -> Cluster {
         Cluster::start_with(None, 1, also)

@@ -51,6 +51,32 @@ fn a_promoted_site_continues_the_dialogs_and_the_former_one_returns_as_its_stand
     office.assert_continues(&cluster, "back at the first site");
 }
 
+#[test]
+fn restarted_standbys_refuse_a_second_founder_until_an_operator_withdraws_the_promotion() {
+    let mut cluster = Cluster::start_with_second_site(1);
+    (1..=3).for_each(|manager| cluster.kill(manager));
+    // A file in the place of the restore's folder makes the founder fail.
+    let obstacles = [4, 5, 6].map(|standby| cluster.data(standby).join("restored.unfinished"));
+    obstacles.iter().for_each(|obstacle| std::fs::write(obstacle, "").unwrap());
+    let mut founder = None;
+    until("the promotion to begin", || {
+        founder = cluster.begin_promotion();
+        founder.is_some()
+    });
+    let founder = founder.unwrap();
+    assert!(cluster.end_of(founder).contains("the promotion failed"));
+    obstacles.iter().for_each(|obstacle| std::fs::remove_file(obstacle).unwrap());
+
+    for standby in (4..=6).filter(|standby| *standby != founder) {
+        cluster.kill(standby);
+        cluster.start_manager(standby);
+    }
+
+    until("the refusal", || cluster.promote().unwrap_err().contains("vedette ctl site withdraw"));
+    until("the withdrawal", || cluster.ctl(&["site", "withdraw", "--yes"])["withdrawn"] == true);
+    assert!(!promote(&cluster).contains(&format!("manager-{founder}")));
+}
+
 /// Returns the report. Repeats the command, which is refused while standbys are slow.
 fn promote(cluster: &Cluster) -> String {
     let mut report = None;

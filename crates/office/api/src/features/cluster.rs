@@ -228,11 +228,7 @@ impl ClusterApi {
             return Err(ApiError::new(StatusCode::CONFLICT, error, hint));
         }
         let ask = async |address: &str, begins| {
-            let request = v1::PromoteRequest { founder: founder.node, begins };
-            self.managers.at::<op::Promote>(address, request).await.map_err(|status| match status.code() {
-                Code::FailedPrecondition => conflict(status.message()),
-                _ => status.into(),
-            })
+            self.ask_standby(address, v1::PromoteRequest { founder: founder.node, begins }).await
         };
         // Those that have agreed before are asked first, so that a refused attempt binds no further standby.
         for has_agreed in [true, false] {
@@ -241,6 +237,33 @@ impl ClusterApi {
         }
         ask(chosen, true).await?;
         Ok(founder.clone())
+    }
+
+    /// Withdraws the agreement to an unfinished promotion at every standby that answers.
+    pub async fn withdraw_promotion(&self, caller: &Caller) -> Result<(), ApiError> {
+        let request = v1::PromoteRequest { founder: 0, begins: false };
+        let request = self.gate.admit::<op::Promote>(caller, request).await?;
+        let mut agreed = self.managers.status().await;
+        agreed.retain(|(_, status)| status.as_ref().is_ok_and(|status| status.agreed_founder != 0));
+        if agreed.is_empty() {
+            let error = "no standby that answers has agreed to a promotion";
+            let hint = "start the standbys, and use an API server of their site; see \"An unfinished promotion\" in docs/sites.md";
+            return Err(ApiError::new(StatusCode::CONFLICT, error, hint));
+        }
+        try_join_all(agreed.iter().map(|(address, _)| self.ask_standby(address, request))).await?;
+        Ok(())
+    }
+
+    async fn ask_standby(&self, address: &str, request: v1::PromoteRequest) -> Result<(), ApiError> {
+        match self.managers.at::<op::Promote>(address, request).await {
+            Ok(_) => Ok(()),
+            Err(status) if status.code() == Code::FailedPrecondition => Err(ApiError::new(
+                StatusCode::CONFLICT,
+                status.message(),
+                "`vedette ctl site` shows both sites",
+            )),
+            Err(status) => Err(status.into()),
+        }
     }
 
     /// Returns a backup of the cluster, in pieces, from a manager that has the most.

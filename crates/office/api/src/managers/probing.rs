@@ -197,10 +197,10 @@ impl ManagerClient {
         let remedy = if ours.is_drill() != theirs.is_drill() {
             "one of them is a drill; give the managers of the drill addresses of their own in `manager.members`"
         } else if ours.succeeds(theirs) {
-            "restart it unless it does that itself, so that it joins"
+            "restart it unless it does that itself, so that it joins; the changes that only its cluster has are lost"
         } else {
-            "find out which cluster has your data. Start the managers of the other one with empty data folders, and with a `manager.members` \
-             that lists yours"
+            "choose the cluster to keep; the changes that only the other cluster has acknowledged are lost. Stop all managers of that \
+             other cluster, move their data folders aside, and start them with a `manager.members` that lists the chosen cluster"
         };
         let reason = format!("it belongs to the cluster {theirs} and not to {ours}: {remedy}");
         if !was_foreign {

@@ -100,6 +100,12 @@ pub async fn switch_sites(
     Ok(StatusCode::NO_CONTENT)
 }
 
+pub async fn withdraw_promotion(service: Shared, caller: Caller) -> Result<StatusCode, ApiError> {
+    service.cluster.withdraw_promotion(&caller).await?;
+    service.audit.note_of_cluster(&caller, "promotion withdrawn", String::new());
+    Ok(StatusCode::NO_CONTENT)
+}
+
 pub async fn promote(
     service: Shared,
     caller: Caller,

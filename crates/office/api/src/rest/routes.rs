@@ -82,6 +82,7 @@ pub fn all() -> Vec<BoundRoute> {
         bind(routes::SPLIT_GROUP, cluster::split_group),
         bind(routes::SWITCH_SITES, cluster::switch_sites),
         bind(routes::PROMOTE_SITE, cluster::promote),
+        bind(routes::WITHDRAW_PROMOTION, cluster::withdraw_promotion),
         bind(routes::CONFIRM_TIME, cluster::confirm_time),
         bind(routes::UPGRADE, cluster::upgrade),
         bind(routes::FINISH_UPGRADE, cluster::finish_upgrade),

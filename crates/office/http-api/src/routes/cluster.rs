@@ -87,6 +87,16 @@ routes! {
         returns(202, "The promotion has begun.");
     }
 
+    /// Withdraw a promotion whose founder is lost
+    ///
+    /// The standbys that answer withdraw their agreement to the founder, so that another standby can be promoted or the former
+    /// site can start. The changes that the founder has acknowledged are lost. Refused with 409 if the new cluster answers, or
+    /// no standby has agreed.
+    WITHDRAW_PROMOTION: Delete "/v1/site/promotion" {
+        performs(op::Promote::INFO);
+        returns(204, "The promotion is withdrawn.");
+    }
+
     /// Confirm that the managers' clocks are right
     ///
     /// The cluster takes their time, also if it is earlier, and deletes at once what is too old by that time. Refused with
