@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use placement::PresentityKey;
 use proto::v1::{AuthoriseRequest, AuthoriseResponse, Decision, Health, InvalidatedAccounts, Proof};
@@ -18,7 +19,7 @@ use tracing::{info, warn};
 use crate::backend::{AccountChange, Backend, BillingFailure, unix_millis};
 use crate::breaker::{Breaker, Permit};
 use crate::cache::{Answers, Found};
-use crate::config::{Fallback, Rules};
+use crate::config::{Fallback, Rules, WhenDown};
 use crate::metrics;
 use crate::request::{AuthorisationRequest, CacheKey};
 use crate::response::{CheckedResponse, Digests};
@@ -50,7 +51,7 @@ const BADLY_ANSWERED: usize = 5;
 /// and once [`Self::reach`], which reports readiness. Each manager reads its invalidations from [`Self::changes`].
 pub struct Authoriser {
     backend: Arc<dyn Backend>,
-    rules: Rules,
+    rules: ArcSwap<Rules>,
     state: Mutex<State>,
     invalidations: broadcast::Sender<InvalidatedAccounts>,
     /// Runs each call in a task of its own. Inside its first request, a call would end with that request while equal ones still wait.
@@ -100,13 +101,7 @@ enum Lookup {
 
 impl Authoriser {
     pub fn new(backend: Arc<dyn Backend>, rules: Rules, calls: Phase) -> Authoriser {
-        let open = rules.when_down.open();
-        if !open.is_empty() {
-            warn!(
-                ?open,
-                "While billing is down, these methods are allowed WITHOUT A PASSWORD (auth.when_down)"
-            );
-        }
+        warn_if_open(rules.when_down);
         let state = State {
             cache: Answers::new(rules.cache_entries, rules.stale_for),
             breaker: Breaker::new(rules.breaker),
@@ -122,7 +117,7 @@ impl Authoriser {
         let (invalidations, _) = broadcast::channel(INVALIDATION_QUEUE);
         Authoriser {
             backend,
-            rules,
+            rules: ArcSwap::from_pointee(rules),
             state: Mutex::new(state),
             invalidations,
             calls,
@@ -156,6 +151,18 @@ impl Authoriser {
         answer
     }
 
+    /// Applies `newer` to later requests. The cached answers stay, because during an outage of billing nothing could replace them.
+    /// The size of the cache and the lifetime of answers stay as they were at the start.
+    pub fn set_rules(&self, newer: Rules) {
+        if newer.when_down != self.rules.load().when_down {
+            warn_if_open(newer.when_down);
+        }
+        let mut state = self.state.lock();
+        state.cache.set_stale_time(newer.stale_for);
+        state.breaker.set_rules(newer.breaker);
+        self.rules.store(Arc::new(newer));
+    }
+
     /// Returns the invalidations for managers, from now on.
     pub fn changes(&self) -> broadcast::Receiver<InvalidatedAccounts> {
         self.invalidations.subscribe()
@@ -164,7 +171,7 @@ impl Authoriser {
     /// Returns when billing was reached, or at once if `auth.when_down` allows any method while billing is down. `waiting`
     /// is the reason for readiness probes.
     pub async fn reach(&self, waiting: &watch::Sender<Option<String>>) {
-        while self.rules.when_down.open().is_empty() {
+        while self.rules.load().when_down.open().is_empty() {
             let Err(reason) = self.connect().await else { break };
             waiting.send_replace(Some(format!("billing was not reached yet: {reason}")));
             sleep(REACH_TIMEOUT).await;
@@ -224,7 +231,7 @@ impl Authoriser {
     /// Waits until the tasks of most earlier calls have run. Otherwise a burst of requests would use up `auth.in_flight` before its first
     /// call starts, however fast the back end is. A semaphore would leave its permits with the stream of a manager that does not read.
     async fn let_calls_start(&self) {
-        let max = self.rules.in_flight.clamp(1, MAX_UNSTARTED);
+        let max = self.rules.load().in_flight.clamp(1, MAX_UNSTARTED);
         let mut unstarted = self.unstarted_calls.subscribe();
         // The wait cannot fail, because the sender lives as long as `self`.
         drop(unstarted.wait_for(|count| *count < max).await);
@@ -253,7 +260,7 @@ impl Authoriser {
             metrics::joined();
             return Lookup::Pending(call.result.clone());
         }
-        if state.pending_calls.len() >= self.rules.in_flight {
+        if state.pending_calls.len() >= self.rules.load().in_flight {
             metrics::full();
             return Lookup::Unavailable;
         }
@@ -299,7 +306,7 @@ impl Authoriser {
         // `Open` applies only if billing is down. If it also applied while billing is busy or has invalid data for one account, a flood of
         // requests would switch passwords off. Nor does it apply within a dialog, where it would admit a watcher that waits for approval.
         let is_down = self.state.lock().breaker.is_down(self.now());
-        match self.rules.when_down.of(request.method) {
+        match self.rules.load().when_down.of(request.method) {
             Fallback::Open if is_down && request.proof() != Proof::Dialog => {
                 metrics::when_down(request.method, "open");
                 let decision = Decision::Allow.into();
@@ -332,9 +339,10 @@ impl CallGuard {
         result_sender: watch::Sender<Option<CheckedResponse>>,
     ) {
         self.authoriser.unstarted_calls.send_modify(|count| *count -= 1);
-        let until = Instant::now() + self.authoriser.rules.deadline;
+        let deadline = self.authoriser.rules.load().deadline;
+        let until = Instant::now() + deadline;
         for _ in 0..MAX_CALLS {
-            let called = self.call(&request, until).await;
+            let called = self.call(&request, deadline, until).await;
             let mut state = self.authoriser.state.lock();
             let now = self.authoriser.now();
             if let Some(permit) = self.permit.take() {
@@ -360,17 +368,18 @@ impl CallGuard {
     async fn call(
         &self,
         request: &AuthorisationRequest,
+        deadline: std::time::Duration,
         until: Instant,
     ) -> Result<CheckedResponse, BillingFailure> {
-        let Authoriser { backend, rules, .. } = &*self.authoriser;
+        let backend = &self.authoriser.backend;
         let began = Instant::now();
-        let called = match timeout_at(until, backend.authorise(request, rules.deadline)).await {
+        let called = match timeout_at(until, backend.authorise(request, deadline)).await {
             Ok(Ok(response)) => CheckedResponse::check(response, request, backend.digests())
                 .map_err(|bad| BillingFailure::Bad(format!("the answer of billing is invalid: {bad}"))),
             Ok(Err(failure)) => Err(failure),
             Err(_) => Err(BillingFailure::Unanswered(format!(
                 "no answer within {} ms (`auth.deadline_ms`)",
-                rules.deadline.as_millis()
+                deadline.as_millis()
             ))),
         };
         metrics::call(began.elapsed(), called.as_ref().err().map(BillingFailure::label));
@@ -506,6 +515,13 @@ impl State {
 
     fn update_metrics(&self) {
         metrics::gauges(self.cache.len(), self.pending_calls.len(), self.breaker.state(), self.is_down);
+    }
+}
+
+fn warn_if_open(when_down: WhenDown) {
+    let open = when_down.open();
+    if !open.is_empty() {
+        warn!(?open, "While billing is down, these methods are allowed WITHOUT A PASSWORD (auth.when_down)");
     }
 }
 

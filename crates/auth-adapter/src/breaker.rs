@@ -82,6 +82,11 @@ impl Breaker {
         }
     }
 
+    /// Keeps the state: an open breaker stays open until its time has passed.
+    pub fn set_rules(&mut self, rules: BreakerRules) {
+        self.rules = rules;
+    }
+
     /// Returns a permit if a call may be made now.
     pub fn admit(&mut self, now: Instant) -> Option<Permit> {
         match self.state {

@@ -49,6 +49,11 @@ impl Answers {
         Answers { entries: Cache::new(entries), stale_for, expiry_count: 0, gap_count: 0 }
     }
 
+    /// Sets how long expired answers are used. It also applies to the answers that have already expired.
+    pub fn set_stale_time(&mut self, stale_for: Duration) {
+        self.stale_for = stale_for;
+    }
+
     /// Returns an answer to this request, a fresh one rather than a stale one.
     pub fn find(&mut self, request: &AuthorisationRequest, now: Instant) -> Option<Found> {
         let for_any_digest = self.find_key(&request.key(), now);

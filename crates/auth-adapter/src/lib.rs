@@ -31,4 +31,4 @@ pub use backend::accounts_file::domains_in;
 pub use backend::http_json;
 pub use breaker::BreakerRules;
 pub use config::{AccountSource, AdapterConfig, Fallback, Rules, WhenDown};
-pub use service::{AdapterStartError, AuthAdapter};
+pub use service::{AdapterReloader, AdapterStartError, AuthAdapter};

@@ -59,6 +59,17 @@ pub struct AuthAdapter {
     billing: Phase,
 }
 
+/// Changes the rules of a running adapter.
+#[derive(Clone)]
+pub struct AdapterReloader(Arc<Authoriser>);
+
+impl AdapterReloader {
+    /// Takes the rules for an outage of billing: deadline, stale time, calls in flight, breaker and fallback. The cache stays.
+    pub fn apply(&self, newer: Rules) {
+        self.0.set_rules(newer);
+    }
+}
+
 /// Why the role does not start.
 #[derive(Debug, thiserror::Error)]
 pub enum AdapterStartError {
@@ -108,6 +119,10 @@ impl AuthAdapter {
     pub fn ready(&self) -> impl Fn() -> Result<(), String> + Send + Sync + use<> {
         let waiting = self.waiting.subscribe();
         move || waiting.borrow().clone().map_or(Ok(()), Err)
+    }
+
+    pub fn reloader(&self) -> AdapterReloader {
+        AdapterReloader(self.authoriser.clone())
     }
 
     /// Sets the source of this process's part of a support archive.

@@ -10,7 +10,6 @@ use runtime::Supervisor;
 use super::*;
 use crate::accounts::Accounts;
 use crate::backend::accounts_file::AccountsFile;
-use crate::config::WhenDown;
 
 /// A back end with scripted responses. The last one repeats.
 struct Scripted {
@@ -255,6 +254,48 @@ async fn without_a_cached_answer_the_fallback_of_the_method_applies() {
     assert_eq!((answer.decision(), answer.cache_seconds), (Decision::Allow, 0));
     assert_eq!(tested.ask("alice").await, Err(Unavailable), "another method");
     assert_eq!(tested.authoriser.authorise(in_dialog).await, Err(Unavailable));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_fallback_that_is_set_during_an_outage_applies_at_once_and_the_cache_stays() {
+    let tested = Tested::new([Step::CheckedResponse(0, verify(1)), dead()]);
+    tested.ask("alice").await.unwrap();
+    pass(61_000).await;
+    for _ in 0..3 {
+        assert_eq!(tested.ask("carol").await, Err(Unavailable));
+    }
+
+    let when_down = WhenDown { subscribe: Fallback::Open, ..WhenDown::default() };
+    tested.authoriser.set_rules(Rules { when_down, ..rules() });
+
+    assert_eq!(tested.ask("carol").await.unwrap().decision(), Decision::Allow);
+    assert_eq!(tested.ask("alice").await.unwrap().decision(), Decision::Verify);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_longer_stale_time_applies_to_answers_that_were_too_old() {
+    let tested = Tested::new([Step::CheckedResponse(0, verify(1)), dead()]);
+    tested.ask("alice").await.unwrap();
+    pass(4_000_000).await;
+    assert_eq!(tested.ask("alice").await, Err(Unavailable));
+
+    tested.authoriser.set_rules(Rules { stale_for: Duration::from_secs(7200), ..rules() });
+
+    assert_eq!(tested.ask("alice").await.unwrap().max_expires, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_changed_deadline_and_breaker_apply_to_the_next_call() {
+    let tested = Tested::new([Step::CheckedResponse(500, verify(1)), dead()]);
+    let breaker = crate::breaker::BreakerRules { failures: 1, ..rules().breaker };
+
+    tested.authoriser.set_rules(Rules { deadline: Duration::from_millis(600), breaker, ..rules() });
+
+    assert_eq!(tested.ask("alice").await, Ok(verify(1)));
+    for account in ["u1", "u2"] {
+        assert_eq!(tested.ask(account).await, Err(Unavailable));
+    }
+    assert_eq!(tested.calls(), 2, "the first failure has opened the breaker");
 }
 
 #[tokio::test(start_paused = true)]

@@ -33,6 +33,9 @@ const MAX_CHANGES: usize = 1024 * 1024;
 const MAX_ACCOUNTS: usize = 256;
 /// The timeout for opening the stream and receiving its first message.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
+/// The shortest timeout for a new connection. The timeout is fixed at the start, so it needs room for a reload that raises
+/// `auth.deadline_ms`. A request still waits only for its own deadline.
+const MIN_CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause before the stream is opened again; it doubles from the first to the last.
 const FIRST_WAIT: Duration = Duration::from_millis(250);
 const MAX_WAIT: Duration = Duration::from_secs(10);
@@ -72,7 +75,7 @@ impl Billing {
         let connector = BillingConnector::to(url, files)?;
         let endpoint = tls::grpc_endpoint(url)
             .ok_or_else(|| BadBackend::Url(url.to_owned()))?
-            .connect_timeout(connect)
+            .connect_timeout(connect.max(MIN_CONNECT_TIMEOUT))
             .http2_keep_alive_interval(PING_EVERY)
             .keep_alive_timeout(PING_TIMEOUT)
             .keep_alive_while_idle(true);
