@@ -1,5 +1,6 @@
 //! The HTTP role: joins the crates `api`, `pages` and `scim` on one port.
 
+mod metrics_access;
 mod reload;
 
 use std::net::SocketAddr;
@@ -29,6 +30,7 @@ use pages::language_choice;
 use parking_lot::RwLock;
 use tokio_util::sync::CancellationToken;
 
+pub use crate::metrics_access::MetricsAccess;
 pub use crate::reload::ApiReloader;
 
 /// The role, with an open port, before it serves.
@@ -38,6 +40,7 @@ pub struct Web {
     server: HttpServer,
     managers: Arc<ManagerClient>,
     access: Access,
+    metrics_access: MetricsAccess,
     sessions: pages::Sessions,
     brand: Arc<Brand>,
     languages: Languages,
@@ -74,6 +77,7 @@ impl Web {
             server,
             managers,
             access: Access { tokens, open_reads },
+            metrics_access: MetricsAccess::default(),
             sessions,
             brand,
             languages,
@@ -89,6 +93,10 @@ impl Web {
     /// Returns the name of this server in the status of the cluster.
     pub fn name(&self) -> String {
         announcement::server_name(self.config.listen).unwrap_or_else(|| self.address().to_string())
+    }
+
+    pub fn set_metrics_access(&mut self, access: MetricsAccess) {
+        self.metrics_access = access;
     }
 
     pub fn reloader(&self) -> ApiReloader {
@@ -107,7 +115,8 @@ impl Web {
     }
 
     async fn run(self, shutdown: CancellationToken) {
-        let Web { config, server, managers, access, sessions, brand, languages, reloader } = self;
+        let Web { config, server, managers, access, metrics_access, sessions, brand, languages, reloader } =
+            self;
         let service = Arc::new(ApiService::new(managers.clone(), access, &config, shutdown.clone()));
         let ready = if config.needs_manager { both(config.ready, managers.clone()) } else { config.ready };
         let trusted_proxies: proxies::TrustedProxies = Arc::new(RwLock::new(config.trusted_proxies.into()));
@@ -124,6 +133,7 @@ impl Web {
         let pages = pages::router(service.clone(), sessions)
             .layer(from_fn_with_state(brand, brand::scope))
             .layer(from_fn_with_state(languages, language_choice::select));
+        let probes = health::router(ready, config.metrics, &grpc::SERVICES, shutdown.clone());
         let router = cors::share(routes.merge(documents), &config.cors_origins)
             .merge(scim::router(service.clone()))
             .merge(calls)
@@ -132,7 +142,7 @@ impl Web {
             .layer(from_fn(writes::record_begin))
             .layer(from_fn_with_state(trusted_proxies.clone(), proxies::use_client_address))
             .merge(reflection::router(shutdown.clone()))
-            .merge(health::router(ready, config.metrics, &grpc::SERVICES, shutdown.clone()))
+            .merge(metrics_access.guard(probes))
             .layer(from_fn_with_state(config.draining, server::close_while_draining));
         let name = announcement::server_name(config.listen);
         // These four loops are one task, so the role ends if any of them does.
