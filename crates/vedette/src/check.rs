@@ -159,6 +159,7 @@ fn check(role: Role, settings: &Settings) -> anyhow::Result<()> {
             .context("`http.listen` is missing: set it to an address such as 127.0.0.1:8080"),
     };
     problems.take(own, ());
+    problems.take(settings.http.metrics_access().map(drop), ());
     if role == Role::Http || !settings.http.managers.is_empty() {
         let config = settings.web_config(settings.http.listen.unwrap_or(STAND_IN));
         problems.take(config.and_then(|config| Ok(Web::check(config)?)), ());

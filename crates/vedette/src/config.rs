@@ -47,6 +47,7 @@ pub use pbxs::PbxFlags;
 use presence_agent::config::Expires;
 pub use problems::{Problems, STAND_IN};
 use serde::Deserialize;
+pub use table::{Reader, readers};
 
 /// The variable with the settings file if there is no `--config`, also for `ctl`.
 pub const FILE: &str = ctl::CONFIG_VARIABLE;

@@ -10,7 +10,7 @@ use proto::v1::ReportedRoleKind;
 use subscription_manager::{Manager, ManagerConfig};
 use tokio_util::sync::CancellationToken;
 use web::health::RenderMetrics;
-use web::{ApiConfig, Web};
+use web::{ApiConfig, MetricsAccess, Web};
 
 use crate::config::Settings;
 use crate::reload::{ReloadedRoles, Reloader, SecretFiles, Triggers};
@@ -22,6 +22,7 @@ use crate::{shutdown, telemetry};
 pub struct Process {
     /// Cancelled by the first signal that stops the process.
     pub shutdown: CancellationToken,
+    pub metrics_access: MetricsAccess,
     telemetry: Telemetry,
     triggers: Triggers,
     roles: ReloadedRoles,
@@ -39,9 +40,11 @@ impl Process {
         let triggers = Triggers::new(file)?;
         let mut settings = load()?;
         let telemetry = telemetry::start(log, &mut settings)?;
+        let metrics_access = settings.http.metrics_access()?;
         let report = ReportSources::new(&telemetry);
         let shutdown = shutdown::on_signal()?;
-        Ok((Process { shutdown, telemetry, triggers, roles: ReloadedRoles::default(), report }, settings))
+        let roles = ReloadedRoles::default();
+        Ok((Process { shutdown, metrics_access, telemetry, triggers, roles, report }, settings))
     }
 
     pub fn metrics(&self) -> RenderMetrics {
@@ -72,6 +75,7 @@ impl Process {
     pub async fn bind_auth(&mut self, config: AdapterConfig) -> anyhow::Result<AuthAdapter> {
         let mut adapter = AuthAdapter::bind(config).await?;
         adapter.set_reporter(self.report.reporter());
+        self.roles.auth = Some(adapter.reloader());
         self.report.add_role(ReportedRoleKind::AuthAdapter, adapter.address().to_string());
         Ok(adapter)
     }
@@ -84,7 +88,8 @@ impl Process {
             ..config
         };
         // Its sockets and its channels to the managers belong to the pool, where it serves.
-        let web = runtime::in_pool(Web::bind(config)).await?;
+        let mut web = runtime::in_pool(Web::bind(config)).await?;
+        web.set_metrics_access(self.metrics_access.clone());
         self.roles.api = Some(web.reloader());
         self.report.add_role(ReportedRoleKind::ApiServer, web.name());
         Ok(web)

@@ -1,13 +1,14 @@
 //! Reloads the settings on SIGHUP and when their ConfigMap changes, in every role.
 //!
-//! A reload applies all changes that the table of settings marks as reloadable, or no change. Other changed settings are named, and keep
-//! their values until the next start.
+//! A reload applies all changes that the table of settings marks as reloadable, or no change. Other changed settings keep their values
+//! until the next start, and are named if a role of this process uses them.
 
 mod secret_files;
 mod triggers;
 
 use std::sync::Arc;
 
+use auth_adapter::AdapterReloader;
 use dispatcher::DispatcherReloader;
 use metrics::{counter, gauge};
 pub use secret_files::SecretFiles;
@@ -16,7 +17,7 @@ use tracing::{error, info, warn};
 pub use triggers::Triggers;
 use web::ApiReloader;
 
-use crate::config::{STAND_IN, Settings};
+use crate::config::{Reader, STAND_IN, Settings, readers};
 use crate::metrics::{AWAITING_RESTART, RELOADS, SETTINGS_REFUSED};
 use crate::own_upstreams::warn_of_own_upstreams;
 use crate::support::ReportSources;
@@ -31,11 +32,12 @@ pub struct Reloader {
     pub report: Arc<ReportSources>,
 }
 
-/// The roles of this process. An auth-adapter has only the level of the log to reload.
+/// The roles of this process.
 #[derive(Default)]
 pub struct ReloadedRoles {
     pub dispatcher: Option<DispatcherReloader>,
     pub managers: Vec<ManagerReloader>,
+    pub auth: Option<AdapterReloader>,
     pub api: Option<ApiReloader>,
 }
 
@@ -80,6 +82,8 @@ impl Reloader {
         let ReloadPlan { next, reloaded, mut awaiting_restart } =
             ReloadPlan::of(&self.running, (self.load)()?)?;
         awaiting_restart.extend(self.secret_files.changed());
+        // All pods of the chart share one file, and a change replaces only the pods that use it. The others would warn forever.
+        awaiting_restart.retain(|key| self.roles.use_setting(key));
         awaiting_restart.sort_unstable();
         awaiting_restart.dedup();
         // Also before a refusal: a new upstream may lack a domain or a listener that needs the restart.
@@ -121,8 +125,9 @@ impl ReloadPlan {
         next.listing.adopt(&newer.listing);
         next.warnings = newer.warnings;
         next.log.level = newer.log.level;
-        // Each role takes only the limits that can change.
+        // Each role takes only the limits and rules that can change.
         next.limits = newer.limits;
+        next.auth = newer.auth;
         next.dispatcher.upstream = newer.dispatcher.upstream;
         next.dispatcher.upstreams = newer.dispatcher.upstreams;
         next.dispatcher.trusted_peers = newer.dispatcher.trusted_peers;
@@ -134,12 +139,26 @@ impl ReloadPlan {
 }
 
 impl ReloadedRoles {
+    fn use_setting(&self, key: &str) -> bool {
+        // `vedette up` has both of these roles, and its next start may add an auth-adapter.
+        let is_whole_cluster = self.dispatcher.is_some() && !self.managers.is_empty();
+        readers(key).iter().any(|reader| match reader {
+            Reader::Dispatcher => self.dispatcher.is_some(),
+            Reader::Manager => !self.managers.is_empty(),
+            Reader::Auth => self.auth.is_some() || is_whole_cluster,
+            Reader::Http => self.api.is_some(),
+        })
+    }
+
     /// Changes all roles or no role: the dispatcher is the last role that can refuse, and the first that changes.
     fn apply(&self, settings: &Settings) -> anyhow::Result<()> {
         let api = self.api.as_ref().map(|_| settings.web_config(STAND_IN)).transpose()?;
         let limits = &settings.limits;
         if !self.managers.is_empty() {
             limits.check_for_manager()?;
+        }
+        if self.auth.is_some() {
+            settings.auth.check_rules()?;
         }
         if let Some(dispatcher) = &self.dispatcher {
             let config = settings.dispatcher_config()?;
@@ -148,6 +167,9 @@ impl ReloadedRoles {
         }
         for manager in &self.managers {
             manager.apply(ManagerLimits { agent: limits.agent, links: limits.links, room: limits.room });
+        }
+        if let Some(adapter) = &self.auth {
+            adapter.apply(settings.auth.rules.clone());
         }
         if let Some((reloader, config)) = self.api.as_ref().zip(api) {
             reloader.apply(&config);
@@ -212,8 +234,40 @@ mod tests {
         marked.sort_unstable();
         assert_eq!(
             marked,
-            ["level", "proxy_protocol", "rate", "trusted_peers", "trusted_proxies", "upstream", "upstreams"]
+            [
+                "breaker",
+                "deadline_ms",
+                "in_flight",
+                "level",
+                "proxy_protocol",
+                "rate",
+                "stale_seconds",
+                "trusted_peers",
+                "trusted_proxies",
+                "upstream",
+                "upstreams",
+                "when_down"
+            ]
         );
+    }
+
+    #[tokio::test]
+    async fn an_auth_adapter_reloads_its_rules_and_awaits_a_restart_only_for_its_own_settings() {
+        let own = ["auth.listen=127.0.0.1:0", "auth.billing=http://billing.test:7400"];
+        let changed = |set| with(&[own[0], own[1], set]).unwrap();
+        let running = with(&own).unwrap();
+        let adapter = auth_adapter::AuthAdapter::bind(running.auth_config().unwrap()).await.unwrap();
+        let roles = ReloadedRoles { auth: Some(adapter.reloader()), ..ReloadedRoles::default() };
+
+        let open = ReloadPlan::of(&running, changed("auth.when_down.publish=open")).unwrap();
+        let zero = ReloadPlan::of(&running, changed("auth.in_flight=0")).unwrap();
+
+        assert_eq!(open.reloaded, ["auth.when_down.publish"]);
+        assert_eq!(open.next.auth.rules.when_down.publish, auth_adapter::Fallback::Open);
+        assert!(roles.apply(&open.next).is_ok());
+        assert!(roles.apply(&zero.next).is_err());
+        assert!(roles.use_setting("auth.cache_entries") && roles.use_setting("log.format"));
+        assert!(!roles.use_setting("http.brand.name") && !roles.use_setting("limits.message"));
     }
 
     #[test]

@@ -206,6 +206,7 @@ async fn serve_http(
     if settings.http.managers.is_empty() {
         let server = web::server::HttpServer::bind(listen).await?;
         let router = web::health::router(ready, process.metrics(), &[], stop.clone());
+        let router = process.metrics_access.clone().guard(router);
         return Ok(runtime::spawn_in_pool(async move { server.serve(router, stop).await }));
     }
     let needs_manager = api == Api::Needed;

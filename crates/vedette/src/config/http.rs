@@ -8,7 +8,7 @@ use anyhow::{Context, bail};
 use placement::PresentityKey;
 use presence_agent::Tenants;
 use serde::Deserialize;
-use web::{Rates, Rights, TokenSecret};
+use web::{MetricsAccess, Rates, Rights, TokenSecret};
 
 use super::{Problems, Settings, domain, home, networks, placeholder, secrets};
 use crate::shutdown;
@@ -25,6 +25,9 @@ pub struct Http {
     /// A file with one or more such tokens, one per line.
     #[serde(deserialize_with = "home::setting")]
     pub token_file: Option<PathBuf>,
+    /// A file with the tokens of /metrics, one per line. Without the file /metrics needs no token.
+    #[serde(deserialize_with = "home::setting")]
+    pub metrics_token_file: Option<PathBuf>,
     /// Tokens of tenants and users.
     pub tokens: Vec<Token>,
     /// Whether reads need no token; the default is true on loopback only.
@@ -104,9 +107,18 @@ impl Http {
 
     /// The operator's tokens.
     pub fn operator_tokens(&self) -> anyhow::Result<Vec<String>> {
-        let mut tokens = self.token_file.as_deref().map(tokens_in).transpose()?.unwrap_or_default();
+        let mut tokens = match &self.token_file {
+            Some(file) => tokens_in("http.token_file", file)?,
+            None => Vec::new(),
+        };
         tokens.extend(self.token.clone().filter(|token| !tokens.contains(token)));
         Ok(tokens)
+    }
+
+    pub fn metrics_access(&self) -> anyhow::Result<MetricsAccess> {
+        let Some(file) = &self.metrics_token_file else { return Ok(MetricsAccess::default()) };
+        let tokens = tokens_in("http.metrics_token_file", file)?;
+        MetricsAccess::by_tokens(tokens).context("`http.metrics_token_file`")
     }
 }
 
@@ -210,13 +222,10 @@ impl Settings {
 }
 
 /// Reads the tokens of a file, one per line.
-fn tokens_in(file: &Path) -> anyhow::Result<Vec<String>> {
-    let mut tokens = secrets::lines("http.token_file", file)?;
+fn tokens_in(key: &str, file: &Path) -> anyhow::Result<Vec<String>> {
+    let mut tokens = secrets::lines(key, file)?;
     if tokens.is_empty() {
-        bail!(
-            "`http.token_file`: {} is empty: write a token to it, as from `openssl rand -hex 16`",
-            file.display()
-        );
+        bail!("`{key}`: {} is empty: write a token to it, as from `openssl rand -hex 16`", file.display());
     }
     // Notepad begins a file with a byte order mark.
     if let Some(first) = tokens.first_mut() {
@@ -275,6 +284,22 @@ mod tests {
         assert!(tokens(" \n", "x").unwrap_err().contains("is empty"));
         let missing = load(None, &["http.token_file=/none/token".into()]).unwrap().tokens();
         assert!(missing.err().unwrap().to_string().contains("`http.token_file`: cannot read /none/token"));
+    }
+
+    #[test]
+    fn a_file_without_a_usable_token_for_metrics_is_refused_by_name() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let settings = load(None, &[format!("http.metrics_token_file={}", file.path().display())]).unwrap();
+
+        for (text, reason) in [("\n", "is empty"), ("short\n", "fewer than 16 characters")] {
+            std::fs::write(&file, text).unwrap();
+
+            let refusal = format!("{:#}", settings.http.metrics_access().err().unwrap());
+            assert!(
+                refusal.starts_with("`http.metrics_token_file`") && refusal.contains(reason),
+                "{refusal}"
+            );
+        }
     }
 
     #[test]

@@ -5,7 +5,7 @@
 
 use serde_json::{Value as Json, json};
 
-use super::table::{Privacy, SECTIONS, Setting, SettingKind};
+use super::table::{Privacy, SECTIONS, Setting, SettingKind, readers};
 
 pub fn text() -> String {
     let mut schema = table(&[]);
@@ -13,7 +13,10 @@ pub fn text() -> String {
     schema["title"] = json!("The settings of Vedette");
     for section in SECTIONS {
         for setting in section.settings {
-            insert(&mut schema, setting.key, setting);
+            let mut own = of_setting(setting);
+            let roles: Vec<_> = readers(setting.key).iter().map(|reader| reader.command()).collect();
+            own["x-roles"] = json!(roles.join(" "));
+            insert(&mut schema, setting.key, own);
         }
         if !section.name.is_empty() {
             schema["properties"][section.name]["description"] = json!(section.help.replace('\n', " "));
@@ -25,14 +28,14 @@ pub fn text() -> String {
 fn table(fields: &[Setting]) -> Json {
     let mut schema = json!({ "type": ["object", "null"], "additionalProperties": false });
     for field in fields {
-        insert(&mut schema, field.key, field);
+        insert(&mut schema, field.key, of_setting(field));
     }
     schema
 }
 
-fn insert(parent: &mut Json, key: &str, setting: &Setting) {
+fn insert(parent: &mut Json, key: &str, setting: Json) {
     let Some((name, rest)) = key.split_once('.') else {
-        parent["properties"][key] = of_setting(setting);
+        parent["properties"][key] = setting;
         return;
     };
     let group = &mut parent["properties"][name];

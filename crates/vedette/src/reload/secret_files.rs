@@ -11,9 +11,11 @@ pub struct SecretFiles(Vec<(&'static str, PathBuf, Option<Vec<u8>>)>);
 impl SecretFiles {
     pub fn of(settings: &Settings) -> SecretFiles {
         let mut files = Vec::new();
-        for (key, file) in
-            [("secret_file", &settings.secret_file), ("http.token_file", &settings.http.token_file)]
-        {
+        for (key, file) in [
+            ("secret_file", &settings.secret_file),
+            ("http.token_file", &settings.http.token_file),
+            ("http.metrics_token_file", &settings.http.metrics_token_file),
+        ] {
             if let Some(file) = file {
                 files.push((key, file.clone(), read(file)));
             }

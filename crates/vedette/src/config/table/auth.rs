@@ -28,29 +28,29 @@ pub const SETTINGS: &[Setting] = rows! {
     "auth.billing_key": Path, example(r#""/etc/vedette/billing.key""#);
     /// The longest time for an answer; after it a request is answered as if billing were down.
     /// Metric: vedette_auth_calls_failed_total.
-    "auth.deadline_ms": Time(TimeUnit::Milliseconds), floor(10), not_zero(), default("300");
+    "auth.deadline_ms": Time(TimeUnit::Milliseconds), floor(10), not_zero(), default("300"), reloadable();
     /// Cached answers; beyond it the least recently used are removed.
     /// Metric: vedette_auth_cache_entries.
     "auth.cache_entries": Count, not_zero(), default("100000");
     /// How long answers of `accounts` and `http` are valid; `billing` sets its own time.
     "auth.cache_seconds": Time(TimeUnit::Seconds), default("60");
     /// How long expired answers are used while billing fails.
-    "auth.stale_seconds": Time(TimeUnit::Seconds), default("3600");
+    "auth.stale_seconds": Time(TimeUnit::Seconds), default("3600"), reloadable();
     /// Simultaneous calls; beyond it a request is answered as if billing were down.
     /// Metric: vedette_auth_calls_full_total.
-    "auth.in_flight": Count, not_zero(), default("256");
+    "auth.in_flight": Count, not_zero(), default("256"), reloadable();
     /// After so many failed calls in a row, billing gets no calls for `open_ms`.
-    "auth.breaker.failures": Count, not_zero(), default("5");
+    "auth.breaker.failures": Count, not_zero(), default("5"), reloadable();
     /// The pause after `failures` failed calls.
-    "auth.breaker.open_ms": Time(TimeUnit::Milliseconds), default("1000");
+    "auth.breaker.open_ms": Time(TimeUnit::Milliseconds), default("1000"), reloadable();
     /// The answer while billing is down and the cache has none: "closed" (503), or "open" (everything is allowed). Billing is down if it does
     /// not answer, or if for 10 s all its answers were invalid (HTTP 500, an error code, no JSON). Only invalid answers about accounts that
     /// it allowed before are counted, and only if there are at least two such accounts.
-    "auth.when_down.subscribe": Word(&["closed", "open"]), default(r#""closed""#);
+    "auth.when_down.subscribe": Word(&["closed", "open"]), default(r#""closed""#), reloadable();
     /// As `when_down.subscribe`, for PUBLISH.
-    "auth.when_down.publish": Word(&["closed", "open"]), default(r#""closed""#);
+    "auth.when_down.publish": Word(&["closed", "open"]), default(r#""closed""#), reloadable();
     /// As `when_down.subscribe`, for REGISTER.
-    "auth.when_down.register": Word(&["closed", "open"]), default(r#""closed""#);
+    "auth.when_down.register": Word(&["closed", "open"]), default(r#""closed""#), reloadable();
     /// A billing system with HTTP and JSON. {account} {user} {host} {realm} {method} {event} {presentity} and {source} are replaced by their
     /// values; JSON pointers (RFC 6901) select the values in the answer. This example is for PortaBilling, whose tokens expire:
     "auth.http": Table(HTTP_BILLING), block(r#"

@@ -3,7 +3,7 @@
 use notation::TimeUnit;
 
 use super::setting::SettingKind::*;
-use super::setting::{Setting, rows};
+use super::setting::{Reader, Setting, rows};
 
 pub const SETTINGS: &[Setting] = rows! {
     /// The addresses for phones, each over UDP and TCP.
@@ -81,7 +81,7 @@ pub const SETTINGS: &[Setting] = rows! {
     /// Whether a TCP connection that a phone has closed is opened again, at the address in its Contact.
     "dispatcher.reconnects": Switch, default("true");
     /// The DNS servers for `upstream`, such as "192.0.2.53:53" [default: those of the system].
-    "dispatcher.dns": List(&Text), default("[]");
+    "dispatcher.dns": List(&Text), default("[]"), read_by(Reader::DISPATCHER_AND_MANAGER);
     /// Addresses and networks whose P-Asserted-Identity (RFC 3325) counts as authentication, such as an SBC that has authenticated its
     /// users. The header is removed from all other requests. UDP sources can be forged: list only networks that no other host can
     /// send from.

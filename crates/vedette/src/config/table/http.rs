@@ -3,13 +3,13 @@
 use notation::TimeUnit;
 
 use super::setting::SettingKind::*;
-use super::setting::{Setting, rows};
+use super::setting::{Reader, Setting, rows};
 
 pub const SETTINGS: &[Setting] = rows! {
     /// /healthz, /readyz and /metrics of this role and, with `managers`, the API over HTTP and gRPC. `vedette http` only serves the API.
-    "http.listen": Text, needed(r#""127.0.0.1:8080""#);
+    "http.listen": Text, needed(r#""127.0.0.1:8080""#), read_by(Reader::ALL);
     /// gRPC addresses of managers. Each of them knows all managers, so one reachable address is enough.
-    "http.managers": List(&Text), needed(r#"["127.0.0.1:7201", "127.0.0.1:7202", "127.0.0.1:7203"]"#);
+    "http.managers": List(&Text), needed(r#"["127.0.0.1:7201", "127.0.0.1:7202", "127.0.0.1:7203"]"#), read_by(Reader::ALL);
     /// The operator's bearer token, valid for everything: at least 16 characters, as from `openssl rand -hex 16`. Without any token writes
     /// are refused.
     "http.token": Text, token(), example(r#""...""#);
@@ -21,6 +21,9 @@ pub const SETTINGS: &[Setting] = rows! {
   { token = "...", tenant = "acme" },
   { sha256 = "...", user = "sip:alice@vedette.test" },
 ]"#);
+    /// A file with the bearer token that /metrics then needs: at least 16 characters, or several tokens, one per line. The token grants
+    /// nothing else. Set it wherever others can reach `listen`, because metrics name the domains of customers. Read at the start.
+    "http.metrics_token_file": Path, example(r#""/etc/vedette/metrics-token""#), read_by(Reader::ALL);
     /// Whether reads need no token [default: only for clients on this machine, and if `listen` is on loopback].
     "http.open_reads": Switch, example("true");
     /// Reads per source address and per token; beyond it 429.
@@ -35,14 +38,14 @@ pub const SETTINGS: &[Setting] = rows! {
     "http.rate.failures": Table(RATE), default("{ per_second = 0.1, burst = 10 }"), reloadable();
     /// Reverse proxies in front of this port, as addresses or networks, whose X-Forwarded-For, -Proto and -Prefix, or Forwarded, are used.
     /// Without them all clients behind a proxy share its limits.
-    "http.trusted_proxies": List(&Text), default("[]"), reloadable();
+    "http.trusted_proxies": List(&Text), default("[]"), reloadable(), read_by(&[Reader::Dispatcher, Reader::Http]);
     /// The path under which a reverse proxy offers this port. The proxy may pass it on or remove it.
     "http.base_path": Text, example(r#""/presence""#);
     /// The sites whose scripts may call the API and XCAP in a browser (CORS), such as "https://crm.example.com"; "*" for all.
     "http.cors_origins": List(&Text), default("[]");
     /// How long this port continues to serve after SIGTERM. /readyz fails at once, so that load balancers use other processes. Default: 8 s,
     /// or 0 on loopback, without `managers`, and for `vedette up`.
-    "http.drain_seconds": Time(TimeUnit::Seconds), example("8");
+    "http.drain_seconds": Time(TimeUnit::Seconds), example("8"), read_by(Reader::ALL);
     /// The longest duration, in seconds, of a call reported to /call_state.htm without an end.
     "http.max_call_duration": Time(TimeUnit::Seconds), floor(1), default("7200");
     /// Whether watchers see the number of a call reported to /call_state.htm.

@@ -7,14 +7,16 @@ use std::time::Duration;
 use notation::TimeUnit;
 use serde::Deserialize;
 
-use super::setting::{Setting, SettingKind};
+use super::setting::{Reader, Setting, SettingKind};
 use crate::config::Limits;
 
 /// Declares the rows, and the struct that reads them into [`Limits`].
 macro_rules! limits {
     ($($(#[doc = $help:literal])+ $key:ident: $type:ident => $($field:ident).+ $(, $property:ident($($value:expr)?))*;)*) => {
         pub const SETTINGS: &[Setting] = &[$(
-            Setting::new(concat!("limits.", stringify!($key)), kind_of!($type), &[$($help),+])$(.$property($($value)?))*
+            Setting::new(concat!("limits.", stringify!($key)), kind_of!($type), &[$($help),+])
+                .read_by(readers_of!($($field)+))
+                $(.$property($($value)?))*
         ),*];
 
         #[derive(Default, Deserialize)]
@@ -32,6 +34,25 @@ macro_rules! limits {
                 limits
             }
         }
+    };
+}
+
+/// The roles that get the struct with this field.
+macro_rules! readers_of {
+    (dispatcher $($field:ident)+) => {
+        &[Reader::Dispatcher]
+    };
+    (proxy $($field:ident)+) => {
+        &[Reader::Dispatcher]
+    };
+    (http $($field:ident)+) => {
+        &[Reader::Http]
+    };
+    (traces $($field:ident)+) => {
+        Reader::DISPATCHER_AND_MANAGER
+    };
+    ($($field:ident)+) => {
+        &[Reader::Manager]
     };
 }
 
@@ -151,12 +172,12 @@ limits! {
     /// Metric: vedette_dispatcher_queue_full_total{queue="relayed_of_source"}.
     relayed_per_source: usize => proxy.relayed_per_source, default("4096"), reloadable();
     /// Simultaneous DNS queries: the next one waits.
-    dns_lookups: usize => dispatcher.lookups, default("16");
+    dns_lookups: usize => dispatcher.lookups, default("16"), read_by(Reader::DISPATCHER_AND_MANAGER);
     /// Cached DNS answers: the least recently used are removed.
-    dns_answers: u64 => dispatcher.lookups_remembered, default("256");
+    dns_answers: u64 => dispatcher.lookups_remembered, default("256"), read_by(Reader::DISPATCHER_AND_MANAGER);
     /// The longest time for a DNS answer: the query is repeated once, or sent to the next server.
     /// Metric: vedette_dispatcher_dns_lookups_total.
-    dns_timeout_ms: Milliseconds => dispatcher.lookup, default("2000"), floor(10);
+    dns_timeout_ms: Milliseconds => dispatcher.lookup, default("2000"), floor(10), read_by(Reader::DISPATCHER_AND_MANAGER);
     /// Bytes of pending requests: 503.
     /// Metric: vedette_dispatcher_queue_full_total{queue="window"}.
     window_bytes: Size => proxy.window_bytes, default(r#""128MiB""#), floor(64 << 10), not_zero(), reloadable();
@@ -202,7 +223,7 @@ limits! {
     list_entries: usize => agent.list_entries, default("2000"), reloadable();
     /// Bytes of a calendar, also after decompression: 413, or its `health` fails. Set it for the managers and the HTTP role.
     /// Metric: vedette_manager_full_total{bound="calendar"}, vedette_http_refused_total{why="calendar_size"}.
-    calendar: Size => agent.calendar, default(r#""64MiB""#), floor(4 << 10), not_zero();
+    calendar: Size => agent.calendar, default(r#""64MiB""#), floor(4 << 10), not_zero(), read_by(&[Reader::Manager, Reader::Http]);
     /// Uncommitted commands, per group: 503.
     /// Metric: vedette_log_proposals_refused_total.
     proposals: usize => cluster.proposals, default("16384"), not_zero();
@@ -265,7 +286,7 @@ limits! {
     /// Wrong passwords of one account from one address or one IPv6 /64, per minute at one manager; 0: no limit. Beyond it 480, or 429. A
     /// registered phone of the account is still served.
     /// Metric: vedette_manager_full_total{bound="wrong_passwords"}.
-    wrong_passwords: PerMinute => agent.wrong_passwords, default("10"), reloadable();
+    wrong_passwords: PerMinute => agent.wrong_passwords, default("10"), reloadable(), read_by(Reader::DISPATCHER_AND_MANAGER);
     /// Accounts with a counter: the least recently active are removed.
     /// Metric: vedette_manager_full_total{bound="requesting_accounts"}.
     requesting_accounts: usize => agent.requesting_accounts, default("100000");

@@ -3,7 +3,7 @@
 use notation::TimeUnit;
 
 use super::setting::SettingKind::*;
-use super::setting::{Setting, rows};
+use super::setting::{Reader, Setting, rows};
 
 pub const SETTINGS: &[Setting] = rows! {
     /// Its name in the cluster. The data folder belongs to this name; with an empty folder the manager joins as a new member.
@@ -52,7 +52,7 @@ pub const SETTINGS: &[Setting] = rows! {
     /// The prefix of a code that sets a status by a call (INVITE), a MESSAGE or a voice menu (HTTP). The digit after it selects the status:
     /// 1 unavailable, 2 available, 3 away, 4 chat, 5 do not disturb, 6 custom. A MESSAGE is sent to the code (*485), or to the sender's own
     /// address with the code as its text. Empty turns it off.
-    "manager.feature_code": Text, default(r#""*48""#);
+    "manager.feature_code": Text, default(r#""*48""#), read_by(Reader::DISPATCHER_AND_MANAGER);
     /// Whether a P-Asserted-Identity (RFC 3325) replaces the digest. Dispatchers remove the header from all requests except those of
     /// their trusted_peers. Set it to false if another proxy that does not do this connects to the managers.
     "manager.trust_asserted_identity": Switch, default("true");

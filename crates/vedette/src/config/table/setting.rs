@@ -21,6 +21,33 @@ pub struct Setting {
     pub privacy: Privacy,
     /// Whether every role that uses the setting applies a change while it runs.
     pub is_reloadable: bool,
+    /// The roles that use the setting, if they differ from those of its section.
+    pub(super) own_readers: Option<&'static [Reader]>,
+}
+
+/// A role that uses a setting. A change restarts only the pods of these roles, so a missing role would keep the old value unnoticed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reader {
+    Dispatcher,
+    Manager,
+    Auth,
+    /// Each process that serves the API.
+    Http,
+}
+
+impl Reader {
+    pub const ALL: &[Reader] = &[Reader::Dispatcher, Reader::Manager, Reader::Auth, Reader::Http];
+    pub const DISPATCHER_AND_MANAGER: &[Reader] = &[Reader::Dispatcher, Reader::Manager];
+
+    /// Returns the command that runs the role.
+    pub fn command(self) -> &'static str {
+        match self {
+            Reader::Dispatcher => "dispatcher",
+            Reader::Manager => "manager",
+            Reader::Auth => "auth",
+            Reader::Http => "http",
+        }
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -88,6 +115,7 @@ impl Setting {
             refuses_zero: false,
             privacy: Privacy::Public,
             is_reloadable: false,
+            own_readers: None,
         }
     }
 
@@ -133,6 +161,10 @@ impl Setting {
 
     pub const fn reloadable(self) -> Setting {
         Setting { is_reloadable: true, ..self }
+    }
+
+    pub const fn read_by(self, readers: &'static [Reader]) -> Setting {
+        Setting { own_readers: Some(readers), ..self }
     }
 
     /// Returns the help, followed by a line with the floor and whether the setting is reloaded.
