@@ -15,10 +15,15 @@ domains: [vedette.test]
 # The PBX of these domains, as `--pbx`: 192.0.2.20 or pbx.example.com:5080. Without a source of accounts it vouches for the phones.
 pbx: ""
 # Any setting of vedette.toml, for all roles: {expires: {publish: {max: 7200}}, limits: {connections: 200000}}
-# The pods reload the settings in files/reloadable.txt. A change of another setting restarts them.
+# The pods reload the settings in files/reloadable.txt. A change of another setting restarts the roles that files/roles.yaml names.
 config: {}
 # Secrets whose keys are environment variables for settings, such as VEDETTE_AUTH__HTTP__LOGIN__BODY.
 envFromSecrets: []
+# Environment variables of all roles, each a text or a valueFrom: {TZ: UTC, VEDETTE_LOG__OTLP: {secretKeyRef: {name: otlp, key: url}}}
+# Each role has the same key, which wins.
+env: {}
+# Labels of all objects and pods.
+commonLabels: {}
 
 ipFamily: IPv4          # IPv4 | IPv6: the family of the pods' addresses; with dual stack, of the first one
 fixedUser: auto         # true: pods run as user and group 65532; false: the platform must set runAsUser and fsGroup; auto: false on OpenShift
@@ -30,7 +35,7 @@ podLabels: {}
 podAnnotations: {}
 
 secret:
-  existing: ""          # a Secret with `secret` (the first line signs, all lines are accepted) and `token` (for the API); empty: the chart generates one
+  existing: ""          # a Secret with `secret` (the first line signs, all lines are accepted), `token` (for the API) and perhaps `metrics`; empty: the chart generates one
 
 # Mutual TLS between the pods.
 tls:
@@ -44,7 +49,10 @@ tls:
 managers:
   replicas: 3           # 1, or 3 and more
   copies: null          # the managers that hold each group, 3 or 5. Without it a new cluster has 3, and an existing one stays as it is
+  spread: auto          # true: a manager waits for a node of its own, unless the cluster has one node; auto: true for a new installation. See docs/nodes.md
   persistence: {enabled: true, size: 5Gi, storageClass: ""}
+  disruptionBudget: 1   # here and below: the pods that drains may stop at once, as a number or a percentage; none: no PodDisruptionBudget
+  env: {}
   files: ""             # a Secret mounted at /etc/vedette-pbx, for settings such as config.manager.connector_ca, or `password_file` of a PBX
   resources: {requests: {cpu: 250m, memory: 512Mi}, limits: {memory: 512Mi}}
   volumes: []           # here and below: further volumes, such as [{name: cas, configMap: {name: company-cas}}]
@@ -58,15 +66,20 @@ dispatchers:
   replicas: 2           # only for mode: service
   autoscaling: {enabled: false, min: 2, max: 10, cpu: 70, connections: 30000}  # connections: 0 if the cluster has no adapter for pod metrics
   service:
-    type: ClusterIP     # ClusterIP | LoadBalancer
-    address: ""         # the address or name at which phones reach the load balancer
+    type: ClusterIP     # ClusterIP | LoadBalancer | NodePort
+    address: ""         # the address or name at which phones reach the load balancer, or the nodes
+    combined: false     # LoadBalancer: true: one Service for UDP and TCP, if the load balancer supports that; false: one for each
+    spec: {}            # further fields of the Services, such as {loadBalancerClass: example.com/sip}
     keepName: auto      # true: phones get that name; false: its first address; auto: true, unless the running dispatchers give an address
     annotations: {}
     sourceRanges: []    # networks that may connect to the load balancer; empty: all
-  hostPorts: {inner: 7000, http: 8080}  # mode: host: the ports used on each node besides 5060
-  phoneTls: ""          # a Secret with tls.crt and tls.key; enables SIP over TLS on port 5061 and over WebSocket on port 443 (8443 with mode: host)
+  ports: {}             # the ports that phones connect to; default {sip: 5060, tls: 5061, wss: 443}, with mode: host wss: 8443
+  hostPorts: {inner: 7000, http: 8080}  # mode: host: the ports used on each node besides `ports`
+  phoneTls: ""          # a Secret with tls.crt and tls.key; enables SIP over TLS and over WebSocket
   files: ""             # a Secret mounted at /etc/vedette-upstream, for settings such as config.dispatcher.upstream_ca
   resources: {requests: {cpu: 250m, memory: 256Mi}, limits: {memory: 1Gi}}
+  disruptionBudget: 1   # only for mode: service
+  env: {}
   volumes: []
   volumeMounts: []
   pod: {}               # mode: host: select the nodes with {nodeSelector: {...}}
@@ -80,6 +93,8 @@ auth:
   accounts: ""          # a Secret with accounts.toml
   files: ""             # a Secret mounted at /etc/vedette-billing, for settings such as config.auth.billing_ca: /etc/vedette-billing/ca.crt
   resources: {requests: {cpu: 50m, memory: 64Mi}, limits: {memory: 128Mi}}
+  disruptionBudget: 1
+  env: {}
   volumes: []
   volumeMounts: []
   pod: {}
@@ -89,6 +104,8 @@ auth:
 api:
   replicas: 2
   resources: {requests: {cpu: 50m, memory: 64Mi}, limits: {memory: 512Mi}}  # four uploads of 64 MiB fit
+  disruptionBudget: 1
+  env: {}
   files: ""             # a Secret mounted at /etc/vedette-pages, for config.http.brand.logo and config.http.languages
   volumes: []
   volumeMounts: []
@@ -103,7 +120,7 @@ ingress:
   className: ""
   tlsSecret: ""         # a Secret with tls.crt and tls.key for `host`
   paths: [/]            # prefixes
-  hideMetrics: false    # true: /metrics, which needs no token, does not reach the API servers
+  hideMetrics: false    # true: /metrics does not reach the API servers
   annotations: {}
 
 # The pods of backup, restore, the hooks, and `helm test`.
@@ -126,8 +143,10 @@ site:
 networkPolicy:
   enabled: false
   nodes: []             # dispatchers.mode: host: the networks of the nodes
+  egress: []            # egress rules. With any rule, all roles but the dispatchers reach only DNS, each other, and what the rules allow
 
 monitoring:
+  token: auto           # /metrics needs the key `metrics` of the Secret as its token. true: in all pods; auto: in those that an Ingress or mode: host publishes; see README.md
   podMonitor: false     # this and `rules` need the CRDs of the Prometheus operator
   rules: false
   dashboard: false      # a ConfigMap for Grafana's sidecar
@@ -137,7 +156,8 @@ monitoring:
 
 # Run `vedette check` on the new settings before each installation and upgrade, and stop if a role would refuse them.
 settingsCheck: true
-# Run `vedette ctl upgrade check` before each upgrade, and stop the upgrade if it fails. Set false for an upgrade that repairs a manager.
+# Run `vedette ctl upgrade check` before an upgrade that restarts or removes managers, and stop the upgrade if it fails.
+# Set false for an upgrade that repairs a manager.
 upgradeCheck: true
 
 backup:

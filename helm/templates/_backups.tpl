@@ -58,6 +58,7 @@ mounts:
 {{- if eq $dispatchers.mode "host" }}{{ $changes = append $changes "dispatchers.mode=service" }}{{ end }}
 {{- if ne $dispatchers.service.type "ClusterIP" }}{{ $changes = append $changes "dispatchers.service.type=ClusterIP" }}{{ end }}
 {{- if $dispatchers.service.address }}{{ $changes = append $changes "dispatchers.service.address=" }}{{ end }}
+{{- if $dispatchers.service.spec }}{{ $changes = append $changes "dispatchers.service.spec=null" }}{{ end }}
 {{- if (.Values.ingress).enabled }}{{ $changes = append $changes "ingress.enabled=false" }}{{ end }}
 {{- if .Values.backup.survivor }}{{ $changes = append $changes "backup.survivor=" }}{{ end }}
 {{- with $changes }}

@@ -25,7 +25,13 @@
 
 {{/* The appVersion of a packaged chart ends in +COMMIT, and the value of a label cannot contain "+". */}}
 {{- define "vedette.labels" -}}
-{{ merge (include "vedette.selector" . | fromJson) (dict "app.kubernetes.io/managed-by" (index . 0).Release.Service "app.kubernetes.io/version" ((index . 0).Chart.AppVersion | replace "+" "_")) | toJson }}
+{{ merge (include "vedette.selector" . | fromJson) (dict "app.kubernetes.io/managed-by" (index . 0).Release.Service "app.kubernetes.io/version" ((index . 0).Chart.AppVersion | replace "+" "_")) (include "vedette.commonLabels" (first .) | fromJson) | toJson }}
+{{- end }}
+
+{{- define "vedette.commonLabels" -}}
+{{- $labels := dict }}
+{{- range $key, $value := .Values.commonLabels }}{{ $_ := set $labels $key (toString $value) }}{{ end }}
+{{- toJson $labels }}
 {{- end }}
 
 {{/* The default tag is the version without the commit, as scripts/image.sh sets it. */}}
@@ -51,6 +57,53 @@
 {{- if eq .Values.dispatchers.mode "service" }}
 {{- .Values.dispatchers.service.address | default (include "vedette.host" (list . "dispatcher")) }}
 {{- end }}
+{{- end }}
+
+{{/* JSON of the ports that phones connect to: sip, tls and wss. A pod on a node's address has no right to bind 443. */}}
+{{- define "vedette.phonePorts" -}}
+{{- $own := .Values.dispatchers }}
+{{- $set := $own.ports | default dict }}
+{{- dict "sip" ($set.sip | default 5060) "tls" ($set.tls | default 5061) "wss" ($set.wss | default (ternary 8443 443 (eq $own.mode "host"))) | toJson }}
+{{- end }}
+
+{{/*
+"true" if a manager waits for a node of its own, otherwise "false". An installation keeps its choice, which its ConfigMap records: managers
+that share a node and have their disks there could not start again under the strict rule.
+*/}}
+{{- define "vedette.spread" -}}
+{{- $spread := toString .Values.managers.spread }}
+{{- if not (has $spread (list "true" "false")) }}
+{{- $spread = "true" }}
+{{- with lookup "v1" "ConfigMap" .Release.Namespace (include "vedette.name" (list . "config")) }}
+{{- $spread = dig "annotations" "vedette/spread" "false" .metadata }}
+{{- end }}
+{{- end }}
+{{- $spread }}
+{{- end }}
+
+{{/*
+Not empty if the Secret has the token for /metrics. With monitoring.token=auto an upgrade does not add the token, because the operator's own
+scrapers would be refused.
+*/}}
+{{- define "vedette.hasMetricsToken" -}}
+{{- $wanted := toString .Values.monitoring.token }}
+{{- if eq $wanted "true" }}yes
+{{- else if ne $wanted "false" }}
+{{- $kept := lookup "v1" "Secret" .Release.Namespace (include "vedette.secretName" .) }}
+{{- $isNew := and (not .Values.secret.existing) (or .Release.IsInstall (not $kept)) }}
+{{- if or $isNew (dig "data" "metrics" "" $kept) }}yes{{ end }}
+{{- end }}
+{{- end }}
+
+{{/* Not empty if the chart publishes the HTTP port of a role outside the cluster: (list $ "api"). */}}
+{{- define "vedette.isPublished" -}}
+{{- $values := (first .).Values }}
+{{- if or (and (eq (last .) "api") ($values.ingress).enabled) (and (eq (last .) "dispatcher") (eq $values.dispatchers.mode "host")) }}yes{{ end }}
+{{- end }}
+
+{{/* Not empty if /metrics of a role needs the token: (list $ "api"). */}}
+{{- define "vedette.guardsMetrics" -}}
+{{- if or (eq (toString (first .).Values.monitoring.token) "true") (include "vedette.isPublished" .) }}{{ include "vedette.hasMetricsToken" (first .) }}{{ end }}
 {{- end }}
 
 {{/* Not empty if the values name a source of the accounts. */}}
@@ -146,6 +199,14 @@ includes a survivor: otherwise managers with empty disks would create an empty c
 {{- $keep = ternary "true" "false" (or (not $live) (contains "VEDETTE_DISPATCHER__PUBLIC_NAME" (toJson $live.spec))) }}
 {{- end }}
 {{- if and (eq $keep "true") (eq .Values.dispatchers.mode "service") (not (regexMatch "^[0-9.]*$|:" $service.address)) }}{{ $service.address }}{{ end }}
+{{- end }}
+
+{{/* The bytes of a quantity. Kubernetes stores a size in its own spelling: 0.5Gi as 512Mi, and 1.1Gi in thousandths of a byte. */}}
+{{- define "vedette.bytes" -}}
+{{- $units := dict "" 1 "m" 1e-3 "k" 1e3 "K" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 "E" 1e18 }}
+{{- $factor := 1 }}
+{{- range list "Ki" "Mi" "Gi" "Ti" "Pi" "Ei" }}{{ $factor = mul $factor 1024 }}{{ $_ := set $units . $factor }}{{ end }}
+{{- mulf (regexFind "^[0-9.]+" .) (regexFind "[A-Za-z]*$" . | get $units) | int64 }}
 {{- end }}
 
 {{/* The spec of a PersistentVolumeClaim, from values with size and storageClass. */}}

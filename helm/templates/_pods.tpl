@@ -1,10 +1,15 @@
 {{/*
-The pod template of a workload. Takes a dict: root, role, own (the values of the role), and what only some roles need:
+The pod template of a workload. Takes a dict: root, role, command, own (the values of the role), and what only some roles need:
 env, graceSeconds, ports, files (sources of /etc/vedette), ownFiles (the name under which the Secret `files` of the role is mounted), volumes and mounts.
 */}}
 {{- define "vedette.pod" -}}
-{{- $reloadable := .root.Files.Lines "files/reloadable.txt" }}
-{{- $fixed := include "vedette.fixedSettings" (list (include "vedette.settings" .root | fromYaml) "" $reloadable) }}
+{{- /* The checksum omits the settings that the pods reload, and those that only other roles use. With http.managers each role serves the API. */}}
+{{- $ignored := .root.Files.Lines "files/reloadable.txt" }}
+{{- $servesApi := (.root.Values.config.http | default dict).managers }}
+{{- range $key, $roles := .root.Files.Get "files/roles.yaml" | fromYaml }}
+{{- if not (or (has $.command $roles) (and $servesApi (has "http" $roles))) }}{{ $ignored = append $ignored $key }}{{ end }}
+{{- end }}
+{{- $fixed := include "vedette.fixedSettings" (list (include "vedette.settings" .root | fromYaml) "" $ignored) }}
 {{- $annotations := dict "checksum/config" (sha256sum $fixed) }}
 {{- include "vedette.template" (dict "root" .root "role" .role "own" .own "annotations" $annotations "spec" (include "vedette.podSpec" .)) }}
 {{- end }}
@@ -18,6 +23,16 @@ env, graceSeconds, ports, files (sources of /etc/vedette), ownFiles (the name un
 {{- if ne $values.tls.source "none" }}
 {{- $files = append $files (dict "secret" (dict "name" (include "vedette.tlsName" .root))) }}
 {{- end }}
+{{- $env := deepCopy (.env | default dict) }}
+{{- if include "vedette.guardsMetrics" (list .root .role) }}
+{{- $files = append $files (dict "secret" (dict "name" (include "vedette.secretName" .root) "items" (list (dict "key" "metrics" "path" "metrics-token")))) }}
+{{- $_ := set $env "VEDETTE_HTTP__METRICS_TOKEN_FILE" "/etc/vedette/metrics-token" }}
+{{- end }}
+{{- range list $values .own }}
+{{- range $name, $value := .env }}
+{{- if not (kindIs "invalid" $value) }}{{ $_ := set $env $name $value }}{{ end }}
+{{- end }}
+{{- end }}
 {{- $volumes := concat (.volumes | default list) (.own.volumes | default list) }}
 {{- $mounts := concat (.mounts | default list) (.own.volumeMounts | default list) }}
 {{- if .own.files }}
@@ -30,9 +45,11 @@ hostNetwork: true
 dnsPolicy: ClusterFirstWithHostNet
 {{- else }}
 topologySpreadConstraints:
-  {{- range $key := list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
-  - {maxSkew: 1, topologyKey: {{ $key }}, whenUnsatisfiable: ScheduleAnyway, labelSelector: {matchLabels: {{ include "vedette.selector" (list $.root $.role) }}}}
-  {{- end }}
+  {{- /* A cordoned or full node counts as a node without managers, so with DoNotSchedule a manager waits for it. A single node takes all. */}}
+  {{- $nodes := ternary "DoNotSchedule" "ScheduleAnyway" (and (eq .role "manager") (eq (include "vedette.spread" .root) "true")) }}
+  {{- $selector := include "vedette.selector" (list .root .role) }}
+  - {maxSkew: 1, topologyKey: topology.kubernetes.io/zone, whenUnsatisfiable: ScheduleAnyway, labelSelector: {matchLabels: {{ $selector }}}}
+  - {maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: {{ $nodes }}, labelSelector: {matchLabels: {{ $selector }}}}
 {{- end }}
 terminationGracePeriodSeconds: {{ .graceSeconds | default 90 }}
 containers:
@@ -43,8 +60,8 @@ containers:
       - {name: VEDETTE_CONFIG, value: /etc/vedette/vedette.yaml}
       - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
       - {name: VEDETTE_ADVERTISE, value: $(POD_IP)}
-      {{- range $name, $value := .env }}
-      - {name: {{ $name }}, {{ if kindIs "map" $value }}valueFrom: {{ toJson $value }}{{ else }}value: {{ quote $value }}{{ end }}}
+      {{- range $name, $value := $env }}
+      - {name: {{ quote $name }}, {{ if kindIs "map" $value }}valueFrom: {{ toJson $value }}{{ else }}value: {{ ternary $value (toJson $value) (kindIs "string" $value) | quote }}{{ end }}}
       {{- end }}
     {{- with $values.envFromSecrets }}
     envFrom:
@@ -128,7 +145,7 @@ volumeMounts: {{ toJson . }}
 
 {{/* Adds the values for all pods, then those of the role, to a pod: a dict with root, role, own, spec and perhaps annotations. */}}
 {{- define "vedette.template" -}}
-{{- $labels := dict }}
+{{- $labels := include "vedette.commonLabels" .root | fromJson }}
 {{- $annotations := include "vedette.mesh" . | fromYaml }}
 {{- $spec := fromYaml .spec }}
 {{- range list .root.Values .own }}
@@ -153,14 +170,16 @@ phones need the phone's address, so both bypass the proxy. A native sidecar star
 {{- define "vedette.mesh" -}}
 {{- $inner := printf "%v,7101,7201,7300" (ternary .root.Values.dispatchers.hostPorts.inner 7000 (eq .root.Values.dispatchers.mode "host")) }}
 {{- $mesh := toString .root.Values.mesh }}
+{{- $ports := include "vedette.phonePorts" .root | fromJson }}
+{{- $dialled := list "5060" "5061" (toString $ports.sip) (toString $ports.tls) | uniq | join "," }}
 {{- if eq $mesh "istio" }}
 sidecar.istio.io/nativeSidecar: "true"
 traffic.sidecar.istio.io/excludeInboundPorts: "5060,5061,8443,{{ $inner }}"
-traffic.sidecar.istio.io/excludeOutboundPorts: "5060,5061,{{ $inner }}"
+traffic.sidecar.istio.io/excludeOutboundPorts: "{{ $dialled }},{{ $inner }}"
 {{- else if eq $mesh "linkerd" }}
 config.alpha.linkerd.io/proxy-enable-native-sidecar: "true"
 config.linkerd.io/skip-inbound-ports: "5060,5061,8443,{{ $inner }}"
-config.linkerd.io/skip-outbound-ports: "5060,5061,{{ $inner }}"
+config.linkerd.io/skip-outbound-ports: "{{ $dialled }},{{ $inner }}"
 {{- end }}
 {{- end }}
 

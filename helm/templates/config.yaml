@@ -2,16 +2,16 @@
 {{- define "vedette.site" }}{{ with . }},site={{ . }}{{ end }}{{ end }}
 
 {{/*
-One line for each setting whose change needs a restart: (list $table $prefix $reloadable). The pods have a checksum of these lines.
-A table gives no line of its own, so the first reloadable setting in a new table restarts nothing.
+One line for each setting whose change needs a restart: (list $table $prefix $ignored). The pods have a checksum of these lines.
+A table gives no line of its own, so the first ignored setting in a new table restarts nothing.
 */}}
 {{- define "vedette.fixedSettings" -}}
 {{- $prefix := index . 1 }}
-{{- $reloadable := index . 2 }}
+{{- $ignored := index . 2 }}
 {{- range $name, $value := index . 0 }}
 {{- $key := print $prefix $name }}
-{{- if has $key $reloadable }}
-{{- else if kindIs "map" $value }}{{ include "vedette.fixedSettings" (list $value (print $key ".") $reloadable) }}
+{{- if has $key $ignored }}
+{{- else if kindIs "map" $value }}{{ include "vedette.fixedSettings" (list $value (print $key ".") $ignored) }}
 {{- else }}{{ printf "%s=%s\n" $key (toJson $value) }}
 {{- end }}
 {{- end }}
@@ -79,9 +79,11 @@ kind: ConfigMap
 metadata:
   name: {{ include "vedette.name" (list . "config") }}
   labels: {{ include "vedette.labels" (list . "config") }}
-  {{- if .Values.backup.drill }}
-  annotations: {vedette/drill: "true"}
-  {{- end }}
+  annotations:
+    vedette/spread: {{ include "vedette.spread" . | quote }}
+    {{- if .Values.backup.drill }}
+    vedette/drill: "true"
+    {{- end }}
 data:
   vedette.yaml: |
     {{- include "vedette.settings" . | nindent 4 }}

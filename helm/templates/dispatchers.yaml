@@ -5,34 +5,47 @@
 {{- $selector := include "vedette.selector" (list . "dispatcher") }}
 {{- $inner := ternary $own.hostPorts.inner 7000 $host }}
 {{- $http := ternary $own.hostPorts.http 8080 $host }}
-{{- $tcp := list (dict "name" "sip" "port" 5060 "targetPort" "sip" "protocol" "TCP") }}
-{{- if $own.phoneTls }}{{ $tcp = concat $tcp (list (dict "name" "sips" "port" 5061 "targetPort" "sips" "protocol" "TCP") (dict "name" "wss" "port" 443 "targetPort" "wss" "protocol" "TCP")) }}{{ end }}
-{{- $udp := list (dict "name" "sip-udp" "port" 5060 "targetPort" "sip-udp" "protocol" "UDP") }}
+{{- /* The pods listen on the ports that phones connect to only if no Service is between them. */}}
+{{- $public := include "vedette.phonePorts" . | fromJson }}
+{{- $bound := ternary $public (dict "sip" 5060 "tls" 5061 "wss" 8443) $host }}
 {{- if $host }}
-{{- else if eq $own.service.type "ClusterIP" }}
+# The addresses of the nodes that have a dispatcher, for `helm test` and for phones in the cluster.
 apiVersion: v1
 kind: Service
-metadata: {name: {{ $name }}, labels: {{ $labels }}, annotations: {{ toJson $own.service.annotations }}}
+metadata: {name: {{ $name }}-nodes, labels: {{ $labels }}}
 spec:
+  clusterIP: None
   selector: {{ $selector }}
-  ports: {{ concat $udp $tcp | toJson }}
 ---
 {{- else }}
-{{- range $protocol, $ports := dict "udp" $udp "tcp" $tcp }}
+{{- $service := $own.service }}
+{{- $udp := list (dict "name" "sip-udp" "port" $public.sip "targetPort" "sip-udp" "protocol" "UDP") }}
+{{- $tcp := list (dict "name" "sip" "port" $public.sip "targetPort" "sip" "protocol" "TCP") }}
+{{- if $own.phoneTls }}{{ $tcp = concat $tcp (list (dict "name" "sips" "port" $public.tls "targetPort" "sips" "protocol" "TCP") (dict "name" "wss" "port" $public.wss "targetPort" "wss" "protocol" "TCP")) }}{{ end }}
+{{- $spec := dict "selector" (fromJson $selector) }}
+{{- /* Without Local all phones would have the address of a node. */}}
+{{- if ne $service.type "ClusterIP" }}{{ $spec = merge $spec (dict "type" $service.type "externalTrafficPolicy" "Local") }}{{ end }}
+{{- if eq $service.type "LoadBalancer" }}
+{{- if regexMatch "^[0-9.]+$|:" $service.address }}{{ $_ := set $spec "loadBalancerIP" $service.address }}{{ end }}
+{{- with $service.sourceRanges }}{{ $_ := set $spec "loadBalancerSourceRanges" . }}{{ end }}
+{{- else if eq $service.type "NodePort" }}
+{{- /* Dispatchers tell phones their address and port, so Kubernetes must not choose the port. */}}
+{{- if not $service.address }}{{ fail "dispatchers.service.address is empty, but with NodePort phones need it: set it to the address or name at which they reach the nodes" }}{{ end }}
+{{- range ternary (list "sip") (list "sip" "tls" "wss") (empty $own.phoneTls) }}
+{{- if not (get ($own.ports | default dict) .) }}{{ fail (printf "dispatchers.ports.%s is not set, but with NodePort it is the port on the nodes: set it, usually from 30000 to 32767" .) }}{{ end }}
+{{- end }}
+{{- range concat $udp $tcp }}{{ $_ := set . "nodePort" .port }}{{ end }}
+{{- end }}
+{{- $services := dict $name (concat $udp $tcp) }}
+{{- if and (eq $service.type "LoadBalancer") (not $service.combined) }}{{ $services = dict (print $name "-udp") $udp (print $name "-tcp") $tcp }}{{ end }}
+{{- range $serviceName, $ports := $services }}
 apiVersion: v1
 kind: Service
-metadata: {name: {{ $name }}-{{ $protocol }}, labels: {{ $labels }}, annotations: {{ toJson $own.service.annotations }}}
+metadata: {name: {{ $serviceName }}, labels: {{ $labels }}, annotations: {{ toJson $service.annotations }}}
 spec:
-  type: LoadBalancer
-  externalTrafficPolicy: Local          # otherwise all phones would have the address of a node
-  {{- if regexMatch "^[0-9.]+$|:" $own.service.address }}
-  loadBalancerIP: {{ quote $own.service.address }}
+  {{- range $field, $value := mergeOverwrite (set (deepCopy $spec) "ports" $ports) (deepCopy ($service.spec | default dict)) }}
+  {{ $field }}: {{ toJson $value }}
   {{- end }}
-  {{- with $own.service.sourceRanges }}
-  loadBalancerSourceRanges: {{ toJson . }}
-  {{- end }}
-  selector: {{ $selector }}
-  ports: {{ toJson $ports }}
 ---
 {{- end }}
 {{- end }}
@@ -53,23 +66,23 @@ spec:
     {{- $advertised := include "vedette.beforePort" (include "vedette.phones" .) }}
     {{- $any := include "vedette.anyAddress" . }}
     {{- $podAddress := ternary "[$(POD_IP)]" "$(POD_IP)" (eq $any "[::]") }}
-    {{- $listeners := list }}{{ $ports := list (dict "name" "sip-udp" "containerPort" 5060 "protocol" "UDP") (dict "name" "sip" "containerPort" 5060 "protocol" "TCP") (dict "name" "inner" "containerPort" $inner "protocol" "TCP") (dict "name" "http" "containerPort" $http "protocol" "TCP") }}
+    {{- $listeners := list }}{{ $ports := list (dict "name" "sip-udp" "containerPort" $bound.sip "protocol" "UDP") (dict "name" "sip" "containerPort" $bound.sip "protocol" "TCP") (dict "name" "inner" "containerPort" $inner "protocol" "TCP") (dict "name" "http" "containerPort" $http "protocol" "TCP") }}
     {{- if $own.phoneTls }}
-    {{- range $transport, $at := dict "tls" (list 5061 5061) "wss" (list 8443 443) }}
-    {{- $advertise := ternary "" (printf ",advertise=\"%s:%d\"" $advertised (index $at 1)) (empty $advertised) }}
-    {{- $listeners = append $listeners (printf "{transport=%s,bind=\"%s:%d\"%s}" $transport $podAddress (index $at 0) $advertise) }}
+    {{- range $transport := list "tls" "wss" }}
+    {{- $advertise := ternary "" (printf ",advertise=\"%s:%v\"" $advertised (get $public $transport)) (empty $advertised) }}
+    {{- $listeners = append $listeners (printf "{transport=%s,bind=\"%s:%v\"%s}" $transport $podAddress (get $bound $transport) $advertise) }}
     {{- end }}
-    {{- $ports = concat $ports (list (dict "name" "sips" "containerPort" 5061 "protocol" "TCP") (dict "name" "wss" "containerPort" 8443 "protocol" "TCP")) }}
+    {{- $ports = concat $ports (list (dict "name" "sips" "containerPort" $bound.tls "protocol" "TCP") (dict "name" "wss" "containerPort" $bound.wss "protocol" "TCP")) }}
     {{- end }}
     {{- $env := dict
-      "VEDETTE_DISPATCHER__LISTEN" (printf "%s:5060" $podAddress)
+      "VEDETTE_DISPATCHER__LISTEN" (printf "%s:%v" $podAddress $bound.sip)
       "VEDETTE_DISPATCHER__INNER" (printf "%s:%v" $any $inner)
       "VEDETTE_DISPATCHER__DIRECTORY" (dict "configMapKeyRef" (dict "name" (include "vedette.name" (list . "config")) "key" "managers")) }}
     {{- if $host }}
     {{- $_ := set $env "VEDETTE_HTTP__LISTEN" (printf "%s:%v" $any $http) }}
     {{- $_ := set $env "VEDETTE_DISPATCHER__DRAIN_SECONDS" "0" }}
     {{- else }}
-    {{- $_ := set $env "VEDETTE_DISPATCHER__ADVERTISE" (printf "%s:5060" $advertised) }}
+    {{- $_ := set $env "VEDETTE_DISPATCHER__ADVERTISE" (printf "%s:%v" $advertised $public.sip) }}
     {{- end }}
     {{- with include "vedette.publicName" . }}{{ $_ := set $env "VEDETTE_DISPATCHER__PUBLIC_NAME" . }}{{ end }}
     {{- if $listeners }}{{ $_ := set $env "VEDETTE_DISPATCHER__LISTENERS" (printf "[%s]" (join "," $listeners)) }}{{ end }}

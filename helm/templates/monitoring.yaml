@@ -11,7 +11,14 @@ metadata: {name: {{ $name }}, labels: {{ $labels }}}
 spec:
   selector: {matchLabels: {app.kubernetes.io/name: vedette, app.kubernetes.io/instance: {{ .Release.Name }}}}
   podTargetLabels: [app.kubernetes.io/component]
-  podMetricsEndpoints: [{port: http, path: /metrics, interval: 15s}]
+  podMetricsEndpoints:
+    - port: http
+      path: /metrics
+      interval: 15s
+      {{- /* Pods that need no token ignore it. */}}
+      {{- if or (include "vedette.guardsMetrics" (list . "api")) (include "vedette.guardsMetrics" (list . "dispatcher")) }}
+      authorization: {credentials: {name: {{ include "vedette.secretName" . }}, key: metrics}}
+      {{- end }}
 {{- end }}
 {{- if $own.rules }}
 ---

@@ -21,7 +21,22 @@ kind: NetworkPolicy
 metadata: {name: {{ include "vedette.name" (list $ $role) }}, labels: {{ include "vedette.labels" (list $ $role) }}}
 spec:
   podSelector: {matchLabels: {{ include "vedette.selector" (list $ $role) }}}
+  {{- /* Dispatchers send to phones and PBXs at any address, so their egress is not limited. */}}
+  {{- if and $.Values.networkPolicy.egress (ne $role "dispatcher") }}
+  policyTypes: [Ingress, Egress]
+  egress:
+    - ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}]
+    - to:
+        - podSelector: {matchLabels: {{ omit (include "vedette.selector" (list $ $role) | fromJson) "app.kubernetes.io/component" | toJson }}}
+        {{- range concat (ternary $.Values.networkPolicy.nodes list $host) ((($.Values.site).other).networks | default list) }}
+        - ipBlock: {cidr: {{ . }}}
+        {{- end }}
+    {{- range $.Values.networkPolicy.egress }}
+    - {{ toJson . }}
+    {{- end }}
+  {{- else }}
   policyTypes: [Ingress]
+  {{- end }}
   ingress:
     {{- range $rule := $ports }}
     - ports: [{port: {{ $rule.port }}, protocol: {{ $rule.protocol | default "TCP" }}}]

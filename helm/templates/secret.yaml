@@ -7,4 +7,7 @@ metadata: {name: {{ $name }}, labels: {{ include "vedette.labels" (list . "secre
 data:
   secret: {{ $kept.secret | default (randAlphaNum 40 | b64enc) }}
   token: {{ $kept.token | default (randAlphaNum 40 | b64enc) }}
+  {{- if or $kept.metrics (include "vedette.hasMetricsToken" .) }}
+  metrics: {{ $kept.metrics | default (randAlphaNum 40 | b64enc) }}
+  {{- end }}
 {{- end }}

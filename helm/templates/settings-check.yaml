@@ -13,7 +13,7 @@ for the secret, the token and the certificate that the chart would create. The c
 {{- /* For each replaced Secret, the files that a pod gets if it mounts the whole Secret. */}}
 {{- $replaced := dict }}
 {{- if not .Values.secret.existing }}
-{{- $files = merge $files (dict "secret" "a-secret-only-for-checking-the-settings" "token" "a-token-only-for-checking-the-settings") }}
+{{- $files = merge $files (dict "secret" "a-secret-only-for-checking-the-settings" "token" "a-token-only-for-checking-the-settings" "metrics" "a-token-only-for-checking-the-metrics") }}
 {{- $_ := set $replaced (include "vedette.secretName" .) (list "secret" "token") }}
 {{- end }}
 {{- if has .Values.tls.source (list "generated" "cert-manager") }}
@@ -42,8 +42,9 @@ for the secret, the token and the certificate that the chart would create. The c
 {{- range $pod := $pods }}
 {{- $container := first $pod.containers }}
 {{- range $variable := $container.env }}
-{{- with dig "valueFrom" "configMapKeyRef" "key" "" $variable }}
-{{- $_ := set (unset $variable "valueFrom") "value" (get $config.data .) }}
+{{- $reference := dig "valueFrom" "configMapKeyRef" dict $variable }}
+{{- if eq (toString $reference.name) $config.metadata.name }}
+{{- $_ := set (unset $variable "valueFrom") "value" (get $config.data $reference.key) }}
 {{- end }}
 {{- if eq $variable.name "VEDETTE_MANAGER__NAME" }}
 {{- $_ := set (unset $variable "valueFrom") "value" (include "vedette.name" (list $ "manager-0")) }}

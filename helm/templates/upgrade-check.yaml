@@ -1,10 +1,16 @@
 {{- /*
 A cluster that is stopped for a recovery, or started after it, has no majority to ask. An upgrade after a refused installation finds no
 managers at all. Tools that render without the cluster always render an installation, and get the hook.
+An upgrade that stops no manager needs no check: more dispatchers, or a setting for an outage, are needed most while a node is down.
+The annotation vedette/pods has the checksum of the running pod template.
 */}}
-{{- $live := include "vedette.live" (list . "StatefulSet" "manager") | fromJson }}
-{{- if and .Values.upgradeCheck (include "vedette.managers" . | int) (or .Release.IsInstall $live.replicas) }}
-# Stops an upgrade unless every manager votes. upgradeCheck=false skips this check.
+{{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "vedette.name" (list . "manager")) }}
+{{- $running := dig "spec" "replicas" 0 $live | int }}
+{{- $wanted := include "vedette.managers" . | int }}
+{{- $restarts := ne (dig "metadata" "annotations" "vedette/pods" "" $live) (include "vedette.managerPod" . | sha256sum) }}
+{{- $stopsManager := and $running (or $restarts (lt $wanted $running)) }}
+{{- if and .Values.upgradeCheck $wanted (or .Release.IsInstall $stopsManager) }}
+# Stops an upgrade that restarts or removes managers, unless every manager votes. upgradeCheck=false skips this check.
 apiVersion: batch/v1
 kind: Job
 metadata:

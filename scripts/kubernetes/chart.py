@@ -29,6 +29,13 @@ MISTAKES = {
     "managers.copies=4": "copies",
     "manager.replicas=3": "manager",
     "dispatchers.mode=nodeport": "mode",
+    "dispatchers.service.type=NodePort,dispatchers.ports.sip=30060": "dispatchers.service.address",
+    "dispatchers.service.type=NodePort,dispatchers.service.address=192.0.2.1": "dispatchers.ports.sip",
+    "dispatchers.service.spec.type=NodePort": "type",
+    "dispatchers.ports.sip=0": "sip",
+    "managers.disruptionBudget=one": "disruptionBudget",
+    "managers.spread=yes": "spread",
+    "env.POD_IP=192.0.2.1": "POD_IP",
     "tls.source=existing": "existing",
     "dispatchers.service.address=192.0.2.1:5060": "address",
     "ingress.enabled=true": "host",
@@ -66,6 +73,7 @@ def rendered(values, version):
     # Replaces the secrets generated for this rendering.
     text = re.sub(r"(?<=: )[A-Za-z0-9+/]{50,}=*$", "(made)", text, flags=re.M)
     text = re.sub(r'"[A-Za-z0-9+/]{500,}=*"', '"(made)"', text)
+    text = re.sub(r'(?<=vedette/pods: )"\w+"', "(made)", text)
     # Versions of Helm differ in the empty lines after a document.
     return re.sub(r"\n+(---\n|$)", r"\n\1", text)
 
@@ -125,7 +133,8 @@ def check_settings(objects):
             for variable in container["env"]:
                 source = variable.get("valueFrom", {})
                 reference = source.get("configMapKeyRef")
-                value = maps[reference["name"]][reference["key"]] if reference else variable.get("value", "vedette-manager-0")
+                is_own = reference and reference["name"] in maps
+                value = maps[reference["name"]][reference["key"]] if is_own else variable.get("value", "vedette-manager-0")
                 if variable["name"] != "POD_IP":
                     env[variable["name"]] = in_folder(value.replace("$(POD_IP)", env["POD_IP"]), files)
             settings = files / "vedette.yaml"
@@ -143,6 +152,7 @@ def make_files(files):
     """Creates the files of the pods' volumes."""
     (files / "secret").write_text("a secret for checking the settings\n")
     (files / "token").write_text("a-token-for-checking-the-settings\n")
+    (files / "metrics-token").write_text("a-token-for-checking-the-metrics\n")
     (files / "accounts.toml").write_text('[[account]]\nuri = "sip:anna@example.com"\npassword = "pw"\n')
     (files / "phones").mkdir()
     request = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
@@ -199,7 +209,7 @@ def check_metric_names() -> Iterator[str]:
 
 
 def check_generated() -> Iterator[str]:
-    """Checks or updates the files that follow the schema of the settings: `config` in the values' schema, and the reloadable settings."""
+    """Checks or updates the files that follow the schema of the settings: `config` in the values' schema, and what a change restarts."""
     settings = json.loads(SETTINGS_SCHEMA.read_text())
     del settings["$schema"]
     values = CHART / "values.schema.json"
@@ -207,6 +217,7 @@ def check_generated() -> Iterator[str]:
     expected = {
         values: re.sub(r'^    "config": .*', lambda _: line, values.read_text(), flags=re.M),
         CHART / "files" / "reloadable.txt": "".join(f"{key}\n" for key in sorted(reloadable(settings))),
+        CHART / "files" / "roles.yaml": "".join(f"{key}: [{', '.join(names)}]\n" for key, names in sorted(roles(settings))),
     }
     for file, text in expected.items():
         if UPDATES:
@@ -223,22 +234,71 @@ def reloadable(schema: dict[str, Any], prefix: str = "") -> Iterator[str]:
             yield from reloadable(setting, f"{prefix}{name}.")
 
 
+def roles(schema: dict[str, Any], prefix: str = "") -> Iterator[tuple[str, list[str]]]:
+    """Returns each setting with the roles that use it."""
+    for name, setting in schema["properties"].items():
+        if "x-roles" in setting:
+            yield prefix + name, setting["x-roles"].split()
+        else:
+            yield from roles(setting, f"{prefix}{name}.")
+
+
 def objects_with(values: str) -> list[Any]:
     command = [HELM, "template", "vedette", CHART, "--set", f"tls.source=none,{values}"]
     return [found for found in yaml.load_all(subprocess.check_output(command), LOADER) if found]
 
 
+def pods_of(objects: list[Any]) -> dict[str, Any]:
+    """Returns the pod template of each role."""
+    workloads = [found for found in objects if found["kind"] in ("StatefulSet", "Deployment", "DaemonSet")]
+    return {found["metadata"]["name"].removeprefix("vedette-"): found["spec"]["template"] for found in workloads}
+
+
 def check_restarts() -> Iterator[str]:
-    """Checks that a setting changes the pods only if it cannot be reloaded."""
+    """Checks that a setting changes the pods of a role only if the role uses the setting and cannot reload it."""
+    all_apis = "config.http.managers={vedette-manager:7201}"
+    for base, change, expected in [
+        ("", "config.log.level=debug,config.limits.connections=5000,config.http.trusted_proxies={10.0.0.0/8}", ""),
+        ("", "config.auth.when_down.publish=open,config.auth.stale_seconds=7200,config.auth.deadline_ms=800", ""),
+        ("", "config.log.format=text", "api auth dispatcher manager"),
+        ("", "config.auth.cache_entries=5000", "auth"),
+        ("", "config.http.brand.name=Example", "api"),
+        ("", "config.expires.publish.max=7200,config.limits.pending=100", "manager"),
+        ("", "config.dispatcher.keepalive_seconds=20,config.limits.headers=100", "dispatcher"),
+        ("", "config.manager.feature_code=*49", "dispatcher manager"),
+        (all_apis, f"{all_apis},config.http.brand.name=Example", "api auth dispatcher manager"),
+    ]:
+        before, after = pods_of(objects_with(base)), pods_of(objects_with(change))
+        restarted = " ".join(sorted(role for role in before if before[role] != after[role]))
+        if restarted != expected:
+            yield f"{change} restarts [{restarted}] instead of [{expected}]"
 
-    def pods(values: str) -> list[Any]:
-        return [found["spec"]["template"] for found in objects_with(values) if found["kind"] in ("StatefulSet", "Deployment")]
 
-    before = pods("")
-    if pods("config.log.level=debug,config.limits.connections=5000,config.http.trusted_proxies={10.0.0.0/8}") != before:
-        yield "reloadable settings restart pods"
-    if any(pod in before for pod in pods("config.log.format=text")):
-        yield "log.format needs a restart, but some pods stay"
+def check_metrics_token() -> Iterator[str]:
+    """Checks that /metrics needs the token where its port is published, and that the PodMonitor then sends the token."""
+    for values, expected in [
+        ("", ""),
+        ("ingress.enabled=true,ingress.host=a.test", "api"),
+        ("dispatchers.mode=host", "dispatcher"),
+        ("dispatchers.mode=host,monitoring.token=false", ""),
+        ("dispatchers.mode=host,secret.existing=own", ""),
+        ("monitoring.token=true,secret.existing=own", "api auth dispatcher manager"),
+    ]:
+        objects = objects_with(f"monitoring.podMonitor=true,{values}")
+        guarded = " ".join(sorted(role for role, pod in pods_of(objects).items() if "METRICS_TOKEN_FILE" in repr(pod)))
+        is_sent = any("authorization" in repr(found["spec"]) for found in objects if found["kind"] == "PodMonitor")
+        if guarded != expected or is_sent != bool(expected):
+            yield f"with {values} [{guarded}] need the token instead of [{expected}]; the PodMonitor sends it: {is_sent}"
+
+
+def check_released_values() -> Iterator[str]:
+    """Checks that the values which the last release lacks may be missing, as they are after `helm upgrade --reuse-values`."""
+    added = ["env", "commonLabels", "managers.spread", "monitoring.token", "networkPolicy.egress", "dispatchers.ports"]
+    added += ["dispatchers.service.combined", "dispatchers.service.spec"]
+    added += [f"{role}.{key}" for role in ["managers", "dispatchers", "auth", "api"] for key in ["env", "disruptionBudget"]]
+    common = "secret.existing=own,networkPolicy.enabled=true,dispatchers.service.type=LoadBalancer"
+    if objects_with(",".join([common, *(f"{key}=null" for key in added)])) != objects_with(common):
+        yield "a missing value has another effect than its default"
 
 
 def check_names() -> Iterator[str]:
@@ -276,6 +336,7 @@ def main():
     jobs |= {"mistakes": lambda: [wrong for mistake in MISTAKES for wrong in check_mistake(mistake)]}
     jobs |= {"alerts": lambda: [*check_alerts()], "version": lambda: [*check_version()], "packaged": lambda: [*check_packaged()]}
     jobs |= {"generated": lambda: outdated, "metrics": lambda: [*check_metric_names()]}
+    jobs |= {"token": lambda: [*check_metrics_token()], "released": lambda: [*check_released_values()]}
     jobs |= {"restarts": lambda: [*check_restarts()], "names": lambda: [*check_names()]}
     with concurrent.futures.ThreadPoolExecutor() as pool:
         found = {name: pool.submit(job) for name, job in jobs.items()}

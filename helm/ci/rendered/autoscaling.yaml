@@ -27,25 +27,25 @@
 
 -metadata: {name: vedette-dispatcher, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {}}
 -spec:
+-  ports: [{"name":"sip-udp","port":5060,"protocol":"UDP","targetPort":"sip-udp"},{"name":"sip","port":5060,"protocol":"TCP","targetPort":"sip"}]
 +metadata: {name: vedette-dispatcher-tcp, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {}}
 +spec:
-+  type: LoadBalancer
-+  externalTrafficPolicy: Local          # otherwise all phones would have the address of a node
++  externalTrafficPolicy: "Local"
 +  loadBalancerIP: "192.0.2.10"
-
--  ports: [{"name":"sip-udp","port":5060,"protocol":"UDP","targetPort":"sip-udp"},{"name":"sip","port":5060,"protocol":"TCP","targetPort":"sip"}]
 +  ports: [{"name":"sip","port":5060,"protocol":"TCP","targetPort":"sip"},{"name":"sips","port":5061,"protocol":"TCP","targetPort":"sips"},{"name":"wss","port":443,"protocol":"TCP","targetPort":"wss"}]
+
++  type: "LoadBalancer"
 +---
 +# Source: vedette/templates/dispatchers.yaml
 +apiVersion: v1
 +kind: Service
 +metadata: {name: vedette-dispatcher-udp, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {}}
 +spec:
-+  type: LoadBalancer
-+  externalTrafficPolicy: Local          # otherwise all phones would have the address of a node
++  externalTrafficPolicy: "Local"
 +  loadBalancerIP: "192.0.2.10"
-+  selector: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}
 +  ports: [{"name":"sip-udp","port":5060,"protocol":"UDP","targetPort":"sip-udp"}]
++  selector: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}
++  type: "LoadBalancer"
 
 -              name: vedette-demo-accounts
 +              name: vedette-accounts

@@ -23,6 +23,7 @@
 -data:
 -  secret: (made)
 -  token: (made)
+-  metrics: (made)
 ----
 -# Source: vedette/templates/tls.yaml
 -apiVersion: v1
@@ -83,6 +84,7 @@
 
 -  accounts.toml: (made)
 
+-  metrics: (made)
 -  secret: (made)
 
 -  token: (made)

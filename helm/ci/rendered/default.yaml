@@ -2,20 +2,11 @@
 # Source: vedette/templates/pdb.yaml
 apiVersion: policy/v1
 kind: PodDisruptionBudget
-metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}}
+metadata: {name: vedette-api, labels: {"app.kubernetes.io/component":"api","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}}
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
-  selector: {matchLabels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}}
----
-# Source: vedette/templates/pdb.yaml
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata: {name: vedette-dispatcher, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}}
-spec:
-  maxUnavailable: 1
-  unhealthyPodEvictionPolicy: AlwaysAllow
-  selector: {matchLabels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}}
+  selector: {matchLabels: {"app.kubernetes.io/component":"api","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}}
 ---
 # Source: vedette/templates/pdb.yaml
 apiVersion: policy/v1
@@ -29,11 +20,20 @@ spec:
 # Source: vedette/templates/pdb.yaml
 apiVersion: policy/v1
 kind: PodDisruptionBudget
-metadata: {name: vedette-api, labels: {"app.kubernetes.io/component":"api","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}}
+metadata: {name: vedette-dispatcher, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}}
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
-  selector: {matchLabels: {"app.kubernetes.io/component":"api","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}}
+  selector: {matchLabels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}}
+---
+# Source: vedette/templates/pdb.yaml
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}}
+spec:
+  maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector: {matchLabels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}}
 ---
 # Source: vedette/templates/managers.yaml
 # A manager that shuts down reads the replica count of the StatefulSet. If its pod is being removed, it leaves the cluster.
@@ -64,6 +64,7 @@ metadata: {name: vedette-secret, labels: {"app.kubernetes.io/component":"secret"
 data:
   secret: (made)
   token: (made)
+  metrics: (made)
 ---
 # Source: vedette/templates/tls.yaml
 apiVersion: v1
@@ -85,6 +86,8 @@ kind: ConfigMap
 metadata:
   name: vedette-config
   labels: {"app.kubernetes.io/component":"config","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}
+  annotations:
+    vedette/spread: "true"
 data:
   vedette.yaml: |
     auth:
@@ -148,8 +151,8 @@ apiVersion: v1
 kind: Service
 metadata: {name: vedette-dispatcher, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {}}
 spec:
-  selector: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}
   ports: [{"name":"sip-udp","port":5060,"protocol":"UDP","targetPort":"sip-udp"},{"name":"sip","port":5060,"protocol":"TCP","targetPort":"sip"}]
+  selector: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}
 ---
 # Source: vedette/templates/managers.yaml
 apiVersion: v1
@@ -550,7 +553,7 @@ spec:
 # Source: vedette/templates/managers.yaml
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {vedette/replicas: "3"}}
+metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {vedette/replicas: "3", vedette/pods: (made)}}
 spec:
   serviceName: vedette-manager
   replicas: 3
@@ -663,7 +666,7 @@ spec:
             app.kubernetes.io/name: vedette
         maxSkew: 1
         topologyKey: kubernetes.io/hostname
-        whenUnsatisfiable: ScheduleAnyway
+        whenUnsatisfiable: DoNotSchedule
       volumes:
       - name: settings
         projected:
@@ -692,6 +695,7 @@ metadata: {name: vedette-settings-check, labels: {"app.kubernetes.io/component":
 data:
   accounts.toml: (made)
   ca.crt: (made)
+  metrics: (made)
   secret: (made)
   tls.crt: (made)
   tls.key: (made)
@@ -1135,7 +1139,7 @@ spec:
               name: vedette-settings-check
 ---
 # Source: vedette/templates/upgrade-check.yaml
-# Stops an upgrade unless every manager votes. upgradeCheck=false skips this check.
+# Stops an upgrade that restarts or removes managers, unless every manager votes. upgradeCheck=false skips this check.
 apiVersion: batch/v1
 kind: Job
 metadata:

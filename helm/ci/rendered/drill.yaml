@@ -1,5 +1,5 @@
 
-+  annotations: {vedette/drill: "true"}
++    vedette/drill: "true"
 
 +    dispatcher: {}
 
@@ -11,8 +11,8 @@
 +metadata: {name: data-vedette-manager-0, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}, annotations: {helm.sh/resource-policy: keep}}
 +spec: {"accessModes":["ReadWriteOnce"],"resources":{"requests":{"storage":"5Gi"}}}
 
--metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {vedette/replicas: "3"}}
-+metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {vedette/replicas: "0"}}
+-metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {vedette/replicas: "3", vedette/pods: (made)}}
++metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {vedette/replicas: "0", vedette/pods: (made)}}
 
 -  replicas: 3
 +  replicas: 0
@@ -24,6 +24,7 @@
 -data:
 -  accounts.toml: (made)
 -  ca.crt: (made)
+-  metrics: (made)
 -  secret: (made)
 -  tls.crt: (made)
 -  tls.key: (made)
@@ -426,7 +427,7 @@
 -              name: vedette-settings-check
 ----
 -# Source: vedette/templates/upgrade-check.yaml
--# Stops an upgrade unless every manager votes. upgradeCheck=false skips this check.
+-# Stops an upgrade that restarts or removes managers, unless every manager votes. upgradeCheck=false skips this check.
 -apiVersion: batch/v1
 -kind: Job
 -metadata:

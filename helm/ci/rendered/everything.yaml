@@ -82,6 +82,7 @@
 -data:
 -  secret: (made)
 -  token: (made)
+-  metrics: (made)
 ----
 
 -metadata: {name: vedette-tls, labels: {"app.kubernetes.io/component":"tls","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {"helm.sh/resource-policy":"keep","vedette/renewed":""}}
@@ -136,25 +137,25 @@
 
 -metadata: {name: vedette-dispatcher, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {}}
 -spec:
+-  ports: [{"name":"sip-udp","port":5060,"protocol":"UDP","targetPort":"sip-udp"},{"name":"sip","port":5060,"protocol":"TCP","targetPort":"sip"}]
 +metadata: {name: vedette-dispatcher-tcp, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {"pool":"sip"}}
 +spec:
-+  type: LoadBalancer
-+  externalTrafficPolicy: Local          # otherwise all phones would have the address of a node
++  externalTrafficPolicy: "Local"
 +  loadBalancerSourceRanges: ["192.0.2.0/24"]
-
--  ports: [{"name":"sip-udp","port":5060,"protocol":"UDP","targetPort":"sip-udp"},{"name":"sip","port":5060,"protocol":"TCP","targetPort":"sip"}]
 +  ports: [{"name":"sip","port":5060,"protocol":"TCP","targetPort":"sip"},{"name":"sips","port":5061,"protocol":"TCP","targetPort":"sips"},{"name":"wss","port":443,"protocol":"TCP","targetPort":"wss"}]
+
++  type: "LoadBalancer"
 +---
 +# Source: vedette/templates/dispatchers.yaml
 +apiVersion: v1
 +kind: Service
 +metadata: {name: vedette-dispatcher-udp, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {"pool":"sip"}}
 +spec:
-+  type: LoadBalancer
-+  externalTrafficPolicy: Local          # otherwise all phones would have the address of a node
++  externalTrafficPolicy: "Local"
 +  loadBalancerSourceRanges: ["192.0.2.0/24"]
-+  selector: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}
 +  ports: [{"name":"sip-udp","port":5060,"protocol":"UDP","targetPort":"sip-udp"}]
++  selector: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}
++  type: "LoadBalancer"
 
 +  ports: [{name: grpc, port: 7201, protocol: TCP}]
 +---
@@ -261,8 +262,8 @@
 +  metrics:
 +    - {type: Resource, resource: {name: cpu, target: {type: Utilization, averageUtilization: 70}}}
 
--metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {vedette/replicas: "3"}}
-+metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {vedette/replicas: "5"}}
+-metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {vedette/replicas: "3", vedette/pods: (made)}}
++metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {vedette/replicas: "5", vedette/pods: (made)}}
 
 -  replicas: 3
 +  replicas: 5
@@ -375,7 +376,10 @@
 +spec:
 +  selector: {matchLabels: {app.kubernetes.io/name: vedette, app.kubernetes.io/instance: vedette}}
 +  podTargetLabels: [app.kubernetes.io/component]
-+  podMetricsEndpoints: [{port: http, path: /metrics, interval: 15s}]
++  podMetricsEndpoints:
++    - port: http
++      path: /metrics
++      interval: 15s
 +---
 +# Source: vedette/templates/monitoring.yaml
 +apiVersion: monitoring.coreos.com/v1
@@ -676,6 +680,7 @@
 
 -  accounts.toml: (made)
 
+-  metrics: (made)
 -  secret: (made)
 
 -  token: (made)

@@ -71,14 +71,14 @@
 -    - vedette.test
 +    - example.com
 
--# Source: vedette/templates/dispatchers.yaml
--apiVersion: v1
--kind: Service
++# The addresses of the nodes that have a dispatcher, for `helm test` and for phones in the cluster.
+
 -metadata: {name: vedette-dispatcher, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {}}
 -spec:
--  selector: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}
 -  ports: [{"name":"sip-udp","port":5060,"protocol":"UDP","targetPort":"sip-udp"},{"name":"sip","port":5060,"protocol":"TCP","targetPort":"sip"}]
-----
++metadata: {name: vedette-dispatcher-nodes, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}}
++spec:
++  clusterIP: None
 
 +---
 +# Source: vedette/templates/dispatchers.yaml
@@ -120,6 +120,8 @@
 +          value: $(POD_IP):5060
 +        - name: VEDETTE_HTTP__LISTEN
 +          value: 0.0.0.0:8080
++        - name: VEDETTE_HTTP__METRICS_TOKEN_FILE
++          value: /etc/vedette/metrics-token
 +        image: vedette:0.5.0
 +        imagePullPolicy: IfNotPresent
 +        livenessProbe:
@@ -197,6 +199,11 @@
 +              name: vedette-secret
 +          - secret:
 +              name: vedette-tls
++          - secret:
++              items:
++              - key: metrics
++                path: metrics-token
++              name: vedette-secret
 
 -              name: vedette-demo-accounts
 ----
@@ -335,112 +342,19 @@
 
 -  accounts.toml: (made)
 
--# Source: vedette/templates/tests/probe.yaml
--apiVersion: v1
--kind: Pod
--metadata:
--  name: vedette-test-tcp
--  labels: {"app.kubernetes.io/component":"test","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}
--  annotations: {"helm.sh/hook":"test","helm.sh/hook-delete-policy":"before-hook-creation,hook-succeeded"}
--spec:
--  automountServiceAccountToken: false
--  containers:
--  - args:
--    - ctl
--    - probe
 -    - sip:vedette-dispatcher.sip.svc;transport=tcp
 -    - --as
 -    - alice@vedette.test
 -    - --password
 -    - alicepw
--    env:
--    - name: VEDETTE_API
--      value: http://vedette-api.sip.svc
--    - name: VEDETTE_TOKEN
--      valueFrom:
--        secretKeyRef:
--          key: token
--          name: vedette-secret
--    image: vedette:0.5.0
--    imagePullPolicy: IfNotPresent
--    name: ctl
--    resources:
--      limits:
--        memory: 512Mi
--      requests:
--        cpu: 10m
--        memory: 32Mi
--    securityContext:
--      allowPrivilegeEscalation: false
--      capabilities:
--        drop:
--        - ALL
--      readOnlyRootFilesystem: true
--    terminationMessagePolicy: FallbackToLogsOnError
--  enableServiceLinks: false
--  restartPolicy: Never
--  securityContext:
--    fsGroup: 65532
--    fsGroupChangePolicy: OnRootMismatch
--    runAsGroup: 65532
--    runAsNonRoot: true
--    runAsUser: 65532
--    seccompProfile:
--      type: RuntimeDefault
-----
--# Source: vedette/templates/tests/probe.yaml
--apiVersion: v1
--kind: Pod
--metadata:
--  name: vedette-test-udp
--  labels: {"app.kubernetes.io/component":"test","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}
--  annotations: {"helm.sh/hook":"test","helm.sh/hook-delete-policy":"before-hook-creation,hook-succeeded"}
--spec:
--  automountServiceAccountToken: false
--  containers:
--  - args:
--    - ctl
--    - probe
++    - sip:vedette-dispatcher-nodes.sip.svc;transport=tcp
+
 -    - sip:vedette-dispatcher.sip.svc
 -    - --as
 -    - alice@vedette.test
 -    - --password
 -    - alicepw
--    env:
--    - name: VEDETTE_API
--      value: http://vedette-api.sip.svc
--    - name: VEDETTE_TOKEN
--      valueFrom:
--        secretKeyRef:
--          key: token
--          name: vedette-secret
--    image: vedette:0.5.0
--    imagePullPolicy: IfNotPresent
--    name: ctl
--    resources:
--      limits:
--        memory: 512Mi
--      requests:
--        cpu: 10m
--        memory: 32Mi
--    securityContext:
--      allowPrivilegeEscalation: false
--      capabilities:
--        drop:
--        - ALL
--      readOnlyRootFilesystem: true
--    terminationMessagePolicy: FallbackToLogsOnError
--  enableServiceLinks: false
--  restartPolicy: Never
--  securityContext:
--    fsGroup: 65532
--    fsGroupChangePolicy: OnRootMismatch
--    runAsGroup: 65532
--    runAsNonRoot: true
--    runAsUser: 65532
--    seccompProfile:
--      type: RuntimeDefault
-----
++    - sip:vedette-dispatcher-nodes.sip.svc
 
 -        - name: VEDETTE_MANAGER__DEMO_ACCOUNTS
 -          value: "true"
@@ -453,6 +367,14 @@
 
 +        - name: VEDETTE_HTTP__LISTEN
 +          value: 0.0.0.0:8080
++        - name: VEDETTE_HTTP__METRICS_TOKEN_FILE
++          value: /etc/vedette/metrics-token
+
++          - secret:
++              items:
++              - key: metrics
++                path: metrics-token
++              name: vedette-settings-check
 
 -              items:
 -              - key: accounts.toml

@@ -60,25 +60,25 @@
 
 -metadata: {name: vedette-dispatcher, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {}}
 -spec:
+-  ports: [{"name":"sip-udp","port":5060,"protocol":"UDP","targetPort":"sip-udp"},{"name":"sip","port":5060,"protocol":"TCP","targetPort":"sip"}]
 +metadata: {name: vedette-dispatcher-tcp, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {}}
 +spec:
-+  type: LoadBalancer
-+  externalTrafficPolicy: Local          # otherwise all phones would have the address of a node
++  externalTrafficPolicy: "Local"
 +  loadBalancerIP: "2001:db8::10"
-
--  ports: [{"name":"sip-udp","port":5060,"protocol":"UDP","targetPort":"sip-udp"},{"name":"sip","port":5060,"protocol":"TCP","targetPort":"sip"}]
 +  ports: [{"name":"sip","port":5060,"protocol":"TCP","targetPort":"sip"},{"name":"sips","port":5061,"protocol":"TCP","targetPort":"sips"},{"name":"wss","port":443,"protocol":"TCP","targetPort":"wss"}]
+
++  type: "LoadBalancer"
 +---
 +# Source: vedette/templates/dispatchers.yaml
 +apiVersion: v1
 +kind: Service
 +metadata: {name: vedette-dispatcher-udp, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {}}
 +spec:
-+  type: LoadBalancer
-+  externalTrafficPolicy: Local          # otherwise all phones would have the address of a node
++  externalTrafficPolicy: "Local"
 +  loadBalancerIP: "2001:db8::10"
-+  selector: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}
 +  ports: [{"name":"sip-udp","port":5060,"protocol":"UDP","targetPort":"sip-udp"}]
++  selector: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}
++  type: "LoadBalancer"
 +---
 +# Source: vedette/templates/ingress.yaml
 +# An Ingress cannot refuse a path, so /metrics leads to this Service, which selects no pod.
@@ -97,6 +97,9 @@
 +        traffic.sidecar.istio.io/excludeInboundPorts: 5060,5061,8443,7000,7101,7201,7300
 +        traffic.sidecar.istio.io/excludeOutboundPorts: 5060,5061,7000,7101,7201,7300
 
++        - name: VEDETTE_HTTP__METRICS_TOKEN_FILE
++          value: /etc/vedette/metrics-token
+
 +            cpu: 1
 
 -        fsGroup: 65532
@@ -108,6 +111,12 @@
 +      tolerations:
 +      - key: sip
 +        operator: Exists
+
++              - key: metrics
++                path: metrics-token
++              name: vedette-secret
++          - secret:
++              items:
 
 -      labels: {"app.kubernetes.io/component":"auth","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}
 +      labels: {"app.kubernetes.io/component":"auth","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette","team":"voice"}
@@ -402,14 +411,17 @@
 
 +            cpu: 2
 
++          readOnly: true
 +        - mountPath: /etc/vedette-upstream
 +          name: dispatcher-1
-+          readOnly: true
 
 +            cpu: 2
 
 +        - mountPath: /etc/company-cas
 +          name: auth-1
+
++        - name: VEDETTE_HTTP__METRICS_TOKEN_FILE
++          value: /etc/vedette/metrics-token
 
 +            cpu: 2
 
@@ -448,6 +460,12 @@
 +      - configMap:
 +          name: company-cas
 +        name: auth-1
+
++              name: vedette-settings-check
++          - secret:
++              items:
++              - key: metrics
++                path: metrics-token
 
 -      labels: {"app.kubernetes.io/component":"upgrade-check","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}
 +      labels: {"app.kubernetes.io/component":"upgrade-check","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette","team":"voice"}

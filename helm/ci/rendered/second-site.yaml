@@ -68,6 +68,7 @@
 -data:
 -  secret: (made)
 -  token: (made)
+-  metrics: (made)
 ----
 -# Source: vedette/templates/tls.yaml
 -apiVersion: v1
@@ -112,6 +113,7 @@
 +              name: both-sites-tls
 
 -  ca.crt: (made)
+-  metrics: (made)
 -  secret: (made)
 -  tls.crt: (made)
 -  tls.key: (made)

@@ -80,8 +80,8 @@
 -          - secret:
 -              name: vedette-tls
 
--metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {vedette/replicas: "3"}}
-+metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {vedette/replicas: "1"}}
+-metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {vedette/replicas: "3", vedette/pods: (made)}}
++metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {vedette/replicas: "1", vedette/pods: (made)}}
 
 -  replicas: 3
 +  replicas: 1

@@ -85,8 +85,8 @@
 +  publishNotReadyAddresses: true
 +  selector: {statefulset.kubernetes.io/pod-name: vedette-manager-10}
 
--metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {vedette/replicas: "3"}}
-+metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {vedette/replicas: "0"}}
+-metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {vedette/replicas: "3", vedette/pods: (made)}}
++metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {vedette/replicas: "0", vedette/pods: (made)}}
 
 -  replicas: 3
 +  replicas: 0
@@ -98,6 +98,7 @@
 -data:
 -  accounts.toml: (made)
 -  ca.crt: (made)
+-  metrics: (made)
 -  secret: (made)
 -  tls.crt: (made)
 -  tls.key: (made)
@@ -438,7 +439,7 @@
 -              name: vedette-settings-check
 ----
 -# Source: vedette/templates/upgrade-check.yaml
--# Stops an upgrade unless every manager votes. upgradeCheck=false skips this check.
+-# Stops an upgrade that restarts or removes managers, unless every manager votes. upgradeCheck=false skips this check.
 -apiVersion: batch/v1
 -kind: Job
 -metadata:
