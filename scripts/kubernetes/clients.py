@@ -46,6 +46,19 @@ def metrics(host: str, port: int) -> dict[str, float]:
     return {series: float(value) for series, value in samples}
 
 
+def metrics_status(host: str, port: int, token: str) -> int:
+    with contextlib.closing(http.client.HTTPConnection(host, port, timeout=30)) as connection:
+        connection.request("GET", "/metrics", headers={"Authorization": f"Bearer {token}"})
+        return connection.getresponse().status
+
+
+def register(dispatchers: str, user: str) -> int | None:
+    """Returns the status of the final answer to a REGISTER."""
+    with Phone(dispatchers) as phone:
+        dialog = Dialog(f"sip:{user}@{DOMAIN}", f"sip:{user}@{DOMAIN}")
+        return phone.ask(dialog, "REGISTER", f"sip:{DOMAIN}", f"Contact: <sip:phone@{phone.address}>")
+
+
 class Api:
     """One connection to the API. It is opened again only after the server has announced its end, or after an error."""
 

@@ -7,6 +7,9 @@ nodes. Must run where pods and Services can be reached, such as on the node of c
 From the environment: KUBECTL and HELM, commands with their arguments; NAMESPACE, which is created and deleted [vedette-test]; KEEP=1 keeps it;
 OLD_CHART and OLD_IMAGE, those of the last release, without which the row from_release is skipped. The row s3 must run on the node, and
 needs minio, rclone and age-keygen.
+The rows about nodes cordon and break nodes, so use a cluster for tests. They are skipped with fewer than three nodes. Two of them need
+NODE_CONTROL, a command for these arguments: `off NODE` cuts a node's power, `on NODE` starts it, and `run NODE COMMAND...` runs a command
+on it as root. They never break the first node by name, through which this machine may reach the Services.
 Exit status: 0 all limits were kept, 1 a limit was exceeded, 2 the test could not run.
 """
 
@@ -24,8 +27,9 @@ import sys
 import time
 from collections.abc import Iterator
 
+import billing
 import bucket
-from clients import Api, Requests, StoredData, accounts, host_port, metrics
+from clients import Api, Requests, StoredData, accounts, host_port, metrics, metrics_status, register
 
 CHART = pathlib.Path(__file__).resolve().parents[2] / "helm"
 PHONES = pathlib.Path(__file__).with_name("phones.py")
@@ -38,6 +42,10 @@ ROLES = "app.kubernetes.io/component in (manager, dispatcher, auth, api)"
 
 
 class Failed(Exception):
+    pass
+
+
+class Skipped(Exception):
     pass
 
 
@@ -106,6 +114,52 @@ def node_address() -> str:
     return kubectl("get", "nodes", "-o", "jsonpath={.items[0].status.addresses[?(@.type=='InternalIP')].address}").split()[0]
 
 
+def nodes() -> list[str]:
+    """Returns the names of the nodes that take pods."""
+    found = json.loads(kubectl("get", "nodes", "-o", "json"))["items"]
+    return sorted(node["metadata"]["name"] for node in found if not node["spec"].get("taints"))
+
+
+def several_nodes() -> list[str]:
+    if len(names := nodes()) < 3:
+        raise Skipped("the cluster has fewer than three nodes")
+    return names
+
+
+def node_to_break() -> str:
+    """Returns a node other than the first, with a dispatcher if there is such a node."""
+    with_dispatcher = {pod["spec"]["nodeName"] for pod in pods("app.kubernetes.io/component=dispatcher")}
+    return max(several_nodes()[1:], key=lambda node: node in with_dispatcher)
+
+
+def node_control(*words: str) -> None:
+    if "NODE_CONTROL" not in os.environ:
+        raise Skipped("NODE_CONTROL is not set")
+    if subprocess.run([*shlex.split(os.environ["NODE_CONTROL"]), *words]).returncode:
+        raise Failed(f"NODE_CONTROL {' '.join(words)} has failed")
+
+
+@contextlib.contextmanager
+def cordoned(names: list[str]) -> Iterator[None]:
+    try:
+        for name in names:
+            kubectl("cordon", name)
+        yield
+    finally:
+        for name in names:
+            kubectl("uncordon", name)
+
+
+def manager_nodes() -> list[str]:
+    """Returns the node of each manager that has a node."""
+    return [pod["spec"]["nodeName"] for pod in pods(MANAGERS) if "nodeName" in pod["spec"]]
+
+
+def is_placed_or_waiting(pod) -> bool:
+    """Returns whether the scheduler has chosen a node for the pod, or has found that its rules for spreading admit no node."""
+    return "nodeName" in pod["spec"] or any("topology spread" in found.get("message", "") for found in pod["status"].get("conditions", []))
+
+
 def set_secret(name: str, files: dict[str, str]) -> None:
     kubectl("apply", "-f", "-", text=json.dumps({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": files}))
 
@@ -124,17 +178,17 @@ def other_namespace(suffix: str) -> Iterator[None]:
         kubectl("delete", "namespace", own + suffix)
 
 
-def samples(series: str) -> list[float]:
+def samples(series: str, selector: str = ROLES) -> list[float]:
     """Returns the value of a metric in each pod."""
-    return [metrics(pod["status"]["podIP"], 8080).get(series, 0) for pod in pods()]
+    return [metrics(pod["status"]["podIP"], 8080).get(series, 0) for pod in pods(selector)]
 
 
-def containers() -> set[str]:
-    return {status["containerID"] for pod in pods() for status in pod["status"]["containerStatuses"]}
+def containers(selector: str = ROLES) -> set[str]:
+    return {status["containerID"] for pod in pods(selector) for status in pod["status"]["containerStatuses"]}
 
 
-def token() -> str:
-    return base64.b64decode(kubectl("get", "secret", "vedette-secret", "-o", "jsonpath={.data.token}")).decode().strip()
+def token(key: str = "token") -> str:
+    return base64.b64decode(kubectl("get", "secret", "vedette-secret", "-o", f"jsonpath={{.data.{key}}}")).decode().strip()
 
 
 def replicas(workload: str) -> int:
@@ -239,16 +293,19 @@ class Trial:
     def begin(self, chart=CHART, **values):
         """Installs the chart and waits until all pods are ready. Returns the seconds."""
         began = time.monotonic()
+        self.start(chart, **values)
+        until(lambda: all_ready(6 + values.get("managers__replicas", 3)), "ready pods")
+        return time.monotonic() - began
+
+    def start(self, chart: pathlib.Path | str = CHART, **values: object) -> None:
         # Nine managers must fit on a node with two cores.
         values = {"managers__persistence__size": "1Gi", "managers__resources__requests__cpu": "100m", **values}
         values = {"image__repository": self.repository, "image__tag": self.tag, **values}
         if ":" in node_address():
             values["ipFamily"] = "IPv6"
-        if "auth__accounts" not in values:
+        if not {"auth__accounts", "config__auth__http__url"} & values.keys():
             values["config__manager__auth"] = "open"
         helm("install", RELEASE, chart, "--create-namespace", **values)
-        until(lambda: all_ready(6 + values.get("managers__replicas", 3)), "ready pods")
-        return time.monotonic() - began
 
     def install(self):
         """helm install; all nine pods are ready within 20 s"""
@@ -275,8 +332,14 @@ class Trial:
         self.noticed("managers rolled")
 
     def settings(self):
-        """a changed setting, which replaces every pod"""
+        """a setting of the managers replaces only their pods, and a setting of all roles replaces every pod"""
+        others = "app.kubernetes.io/component in (dispatcher, auth, api)"
+        before = containers(others)
         self.upgrade(config__expires__publish__max=3600 + int(time.time()) % 3600)
+        restarted = len(before - containers(others))
+        self.report.line("setting of managers", not restarted, f"{restarted} containers of other roles restarted")
+        self.noticed("setting of managers")
+        self.upgrade(config__log__trace_ratio=f"0.00{int(time.time())}")
         self.noticed("settings changed", replaced=True)
 
     def reload(self) -> None:
@@ -556,6 +619,116 @@ class Trial:
             until(lambda: all_ready(9), "nine ready pods")
         self.noticed("drain")
 
+    def drain_nodes(self) -> None:
+        """each node is drained and uncordoned, as in docs/nodes.md"""
+        for node in several_nodes():
+            with cordoned([node]):
+                kubectl("drain", node, "--ignore-daemonsets", f"--pod-selector={ROLES}", f"--timeout={TIME_LIMIT}s")
+            until(lambda: all_ready(9), "nine ready pods")
+            self.noticed(f"{node} drained", replaced=True)
+        self.check_nodes("nodes drained")
+
+    def lost_node(self) -> None:
+        """a node loses power and returns; meanwhile dispatchers can be added, and a restart of the managers is refused"""
+        node = node_to_break()
+        node_control("off", node)
+        try:
+            self.check_without(node, "node lost", ROLES)
+            helm("upgrade", RELEASE, CHART, "--reuse-values", dispatchers__replicas=3)
+            try:
+                helm("upgrade", RELEASE, CHART, "--reuse-values", managers__podAnnotations__trial=int(time.time()))
+                refusal = ""
+            except Failed as failure:
+                refusal = str(failure)
+            self.report.line("node lost, upgrades", "upgrade-check" in refusal, f"a dispatcher is added; a restart of the managers: {refusal[-150:]!r}")
+            helm("upgrade", RELEASE, CHART, "--reuse-values", dispatchers__replicas=2)
+        finally:
+            node_control("on", node)
+        self.check_returned("node returned")
+
+    def pod_network(self) -> None:
+        """the pods of a node are cut off while its kubelet works, and are connected again"""
+        node = node_to_break()
+        rule = ["FORWARD", "--jump", "DROP"]
+        iptables = "ip6tables" if ":" in node_address() else "iptables"
+        node_control("run", node, iptables, "--insert", *rule)
+        try:
+            self.check_without(node, "pod network broken", "app.kubernetes.io/component in (manager, dispatcher, api)")
+        finally:
+            node_control("run", node, iptables, "--delete", *rule)
+        self.check_returned("pod network mended")
+
+    def check_without(self, node: str, row: str, selector: str) -> None:
+        """Checks that the pods of a broken node leave their Services, and that phones which connect then are served."""
+        took = until(lambda: not any(is_ready(pod) for pod in pods(selector) if pod["spec"].get("nodeName") == node), f"unready pods on {node}")
+        # The running phones send no keep-alives, so those on TCP do not notice that their dispatcher is gone.
+        phones = Phones()
+        try:
+            phones.step("started")
+            time.sleep(5)  # the time of measurement
+            self.report.phones(row, phones.step(row), note=f"; the pods were unready after {took:.0f} s")
+        finally:
+            phones.end()
+
+    def check_returned(self, row: str) -> None:
+        until(lambda: all_ready(9), "nine ready pods")
+        until(lambda: ctl("status")["verdict"]["is_well"], "a verdict without faults")
+        self.check_nodes(row)
+        # A refresh that went to the broken node ends with Timer F.
+        time.sleep(32 + REFRESH)
+        dialogs = total(self.phones.step(row), "dialogs_lost")
+        time.sleep(5)  # the time of measurement
+        self.report.line(f"{row}, dialogs", dialogs == 0, f"{dialogs} dialogs lost")
+        self.noticed(row)
+
+    def check_nodes(self, row: str) -> None:
+        found = manager_nodes()
+        self.report.line(row, len(set(found)) == 3, f"the managers are on {found}")
+
+    def cordoned_install(self) -> None:
+        """an installation with only two usable nodes waits for a third, and does not put two managers on one node"""
+        names = several_nodes()
+        self.uninstall()
+        with cordoned(names[2:]):
+            self.start()
+            until(lambda: sum(map(is_placed_or_waiting, pods(MANAGERS))) == 3, "the scheduler's decision")
+            found = manager_nodes()
+        self.report.line("installed on two nodes", sorted(found) == names[:2], f"the managers are on {found}")
+        until(lambda: all_ready(9), "nine ready pods")
+        self.check_nodes("third node uncordoned")
+
+    def host_mode(self) -> None:
+        """dispatchers on the nodes' addresses pass helm test with SIP, and their metrics need the token"""
+        self.uninstall()
+        self.start(dispatchers__mode="host")
+        until(lambda: all_ready(7 + len(nodes())), "ready pods")
+        self.helm_test()
+        found = [metrics_status(node_address(), 8080, token(key)) for key in ["token", "metrics"]]
+        self.report.line("metrics on a node", found == [401, 200], f"{found} with the tokens of the API and of the metrics")
+
+    def billing_down(self) -> None:
+        """billing fails, and auth.when_down is changed meanwhile: no pod restarts, and the cached answers stay"""
+        adapters = "app.kubernetes.io/component=auth"
+        with billing.served(node_address()) as url:
+            values = {"config__auth__http__url": url, "config__auth__http__answer__password": "/password", "config__auth__cache_seconds": 2}
+            self.begin_again(**values)
+            time.sleep(REFRESH)
+            self.phones.step("all phones have refreshed")
+        before = containers()
+        closed = register(address("vedette-dispatcher"), "newcomer")
+
+        helm("upgrade", RELEASE, CHART, "--reuse-values", config__auth__when_down__register="open", config__auth__stale_seconds=7200)
+        # The kubelet updates the files of a changed pod at once, and those of other pods within 90 s.
+        kubectl("annotate", "pods", "-l", adapters, "vedette/trial=billing")
+        until(lambda: all(samples('vedette_settings_reloads_total{outcome="applied"}', adapters)), "a reload in each adapter")
+        opened = register(address("vedette-dispatcher"), "newcomer")
+        time.sleep(REFRESH)
+
+        restarted = len(before - containers())
+        is_good = (closed, opened, restarted) == (503, 200, 0)
+        self.report.line("billing down", is_good, f"a new phone got {closed}, and {opened} after the reload; {restarted} containers restarted")
+        self.noticed("billing down")
+
     def memory_full(self):
         """ten times as much as the managers' memory is published: existing phones are served"""
         self.upgrade(managers__resources__limits__memory="200Mi", managers__resources__requests__memory="200Mi")
@@ -567,16 +740,29 @@ class Trial:
         self.fill("disk full", 2000)
 
     def from_release(self) -> None:
-        """chart and image of the last release are scaled, and upgraded with their values"""
+        """chart and image of the last release are scaled, and upgraded with their values; on several nodes two managers share a node"""
         if not {"OLD_CHART", "OLD_IMAGE"} <= os.environ.keys():
-            print("    from_release is skipped, because OLD_CHART or OLD_IMAGE is not set")
-            return
+            raise Skipped("OLD_CHART or OLD_IMAGE is not set")
         repository, tag = os.environ["OLD_IMAGE"].rsplit(":", 1)
-        stored = self.begin_with_data(os.environ["OLD_CHART"], image__repository=repository, image__tag=tag)
+        with cordoned(spare := nodes()[2:]):
+            stored = self.begin_with_data(os.environ["OLD_CHART"], image__repository=repository, image__tag=tag)
         kubectl("scale", "deployment/vedette-api", "--replicas=3")
         self.upgrade(image__repository=self.repository, image__tag=self.tag)
         self.report.line("upgraded", (found := replicas("deployment/vedette-api")) == 3, f"{found} API pods (expected 3)")
+        if spare:
+            self.move_manager()
         self.check_kept("upgraded", stored)
+
+    def move_manager(self) -> None:
+        """Moves one of two managers that share a node, as in docs/nodes.md."""
+        found = manager_nodes()
+        pod = next(pod for pod in pods(MANAGERS) if found.count(pod["spec"]["nodeName"]) > 1)
+        name = pod["metadata"]["name"]
+        with cordoned(sorted(set(found))):
+            kubectl("delete", "pvc", f"data-{name}", "--wait=false")
+            kubectl("delete", "pod", name)
+            until(lambda: all_ready(3, MANAGERS), "three ready managers")
+        self.check_nodes("manager moved")
 
     def platform(self) -> None:
         """all pods and jobs run in a namespace with restricted pods, a quota, and a user id as OpenShift assigns it"""
@@ -596,14 +782,18 @@ class Trial:
 
     def begin_again(self, chart: pathlib.Path | str = CHART, **values: object) -> None:
         """Replaces the cluster and the phones."""
+        self.uninstall()
+        self.begin(chart, **values)
+        self.phones = Phones(*(["--accounts"] if "auth__accounts" in values else []))
+
+    def uninstall(self) -> None:
         if self.phones:
             self.phones.end()
         self.phones = None
-        helm("uninstall", RELEASE)
+        if helm("list", "-q").strip():
+            helm("uninstall", RELEASE)
         kubectl("delete", "jobs,pods,pvc", "--all", "--grace-period=1")
         until(lambda: not pods(), "no pods")
-        self.begin(chart, **values)
-        self.phones = Phones(*(["--accounts"] if "auth__accounts" in values else []))
 
     def fill(self, row, megabytes):
         before = restarts()
@@ -655,10 +845,11 @@ def termination(pod):
     return None
 
 
-NEW_INSTALLATIONS = ["disk_full", "two_disks", "many_disks", "restore", "s3", "from_release", "platform"]
+NEW_INSTALLATIONS = ["disk_full", "two_disks", "many_disks", "restore", "s3", "from_release", "cordoned_install", "host_mode", "billing_down", "platform"]
 ROWS = [
     "install", "helm_test", "leader", "roll_managers", "settings", "reload", "wrong_setting", "roll_dispatchers", "roll_api", "all_managers",
-    "grow", "scale", "scale_and_upgrade", "disk", "secret", "wrong_secret", "tls", "certificate", "drain", "memory_full", "end",
+    "grow", "scale", "scale_and_upgrade", "disk", "secret", "wrong_secret", "tls", "certificate", "drain", "drain_nodes", "lost_node",
+    "pod_network", "memory_full", "end",
     *NEW_INSTALLATIONS,
 ]
 
@@ -675,7 +866,9 @@ def main():
         print(f"run.py: unknown row {unknown[0]}; see --list", file=sys.stderr)
         return 2
     try:
-        if not run("helm", "list", "-q").strip():
+        if rows[0] in NEW_INSTALLATIONS:
+            kubectl("apply", "-f", "-", text=json.dumps({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}}))
+        elif not run("helm", "list", "-q").strip():
             trial.install()
         for row in rows:
             if row not in ("install", "helm_test", *NEW_INSTALLATIONS) and not trial.phones:
@@ -683,6 +876,8 @@ def main():
             if row != "install":
                 try:
                     getattr(trial, row)()
+                except Skipped as reason:
+                    print(f"    {row} is skipped, because {reason}", flush=True)
                 except (Failed, OSError) as failure:
                     trial.report.line(row, False, str(failure))
     except Failed as failure:
