@@ -22,7 +22,7 @@ use crate::config::FAR_WAIT;
 use crate::metrics::ANSWERS_LATE;
 use crate::peers::{Peer, Peers};
 
-/// A stream within a site whose oldest call is unanswered for this time is closed.
+/// How long a stream within a site may take to open, and most calls to be answered.
 pub const ANSWER_WAIT: Duration = Duration::from_secs(1);
 /// After this time without a timely reply a warning is logged.
 const LASTING: Duration = Duration::from_secs(10);
@@ -36,6 +36,8 @@ pub trait Call: Sized + Send + 'static {
     type Reply: Send + 'static;
     /// For logs, such as "appends".
     const NAME: &'static str;
+    /// A stream within a site whose oldest call is unanswered for this time is closed. At least [`ANSWER_WAIT`].
+    const MAX_WAIT: Duration = ANSWER_WAIT;
 
     fn numbered(self, number: u64) -> Self;
 
@@ -50,8 +52,8 @@ pub trait Call: Sized + Send + 'static {
 /// The streams to all other nodes. Clones share them; they end with the last clone.
 pub struct Calls<C: Call> {
     peers: Peers,
-    /// How long a caller waits for its reply. A reply to a caller that left earlier is not late.
-    caller_wait: Duration,
+    /// A reply within a site that takes this time is counted as late.
+    late_after: Duration,
     streams: Arc<Mutex<BTreeMap<NodeId, Arc<Stream<C>>>>>,
 }
 
@@ -73,13 +75,13 @@ struct OpenCalls<T> {
 
 impl<C: Call> Clone for Calls<C> {
     fn clone(&self) -> Calls<C> {
-        Calls { peers: self.peers.clone(), caller_wait: self.caller_wait, streams: self.streams.clone() }
+        Calls { peers: self.peers.clone(), late_after: self.late_after, streams: self.streams.clone() }
     }
 }
 
 impl<C: Call> Calls<C> {
-    pub fn new(peers: Peers, caller_wait: Duration) -> Calls<C> {
-        Calls { peers, caller_wait, streams: Arc::default() }
+    pub fn new(peers: Peers, late_after: Duration) -> Calls<C> {
+        Calls { peers, late_after, streams: Arc::default() }
     }
 
     /// Returns the reply. After an error it is unknown whether the other node has processed the message.
@@ -117,7 +119,7 @@ impl<C: Call> Calls<C> {
         let (stream, messages) = Stream::new();
         let stream = Arc::new(stream);
         let task = StreamTask { target, peers: self.peers.clone(), stream: Arc::downgrade(&stream) };
-        runtime::spawn(task.run(messages, self.caller_wait));
+        runtime::spawn(task.run(messages, self.late_after));
         streams.insert(target, stream.clone());
         // Streams to former members have ended by themselves.
         streams.retain(|_, stream| !stream.open_calls.lock().ended);
@@ -170,11 +172,13 @@ impl<T> OpenCalls<T> {
         self.last
     }
 
-    /// Delivers a reply. Returns the time of the call if its caller has given up.
+    /// Delivers a reply. Returns the time of the call.
     fn answer(&mut self, number: u64, reply: T) -> Option<Instant> {
         self.has_answered = true;
         let (sent, answer) = self.calls.remove(&number)?;
-        answer.send(Ok(reply)).is_err().then_some(sent)
+        // The caller may have given up.
+        let _ = answer.send(Ok(reply));
+        Some(sent)
     }
 
     /// Returns when the oldest call was sent.
@@ -192,12 +196,12 @@ struct StreamTask<C: Call> {
 
 impl<C: Call> StreamTask<C> {
     /// Serves the stream until it ends, then fails all waiting calls.
-    async fn run(self, messages: mpsc::Receiver<C>, caller_wait: Duration) {
+    async fn run(self, messages: mpsc::Receiver<C>, late_after: Duration) {
         let status = match self.open(messages).await {
             Ok(replies) => {
                 let status = tokio::select! {
                     biased;
-                    status = self.receive(replies, caller_wait) => status,
+                    status = self.receive(replies, late_after) => status,
                     status = self.watch_calls() => status,
                 };
                 // A manager that does not take part refuses a stream each time. One that was dropped here needs no message.
@@ -232,13 +236,13 @@ impl<C: Call> StreamTask<C> {
     }
 
     /// Delivers replies. Returns why the stream ended.
-    async fn receive(&self, mut replies: Streaming<C::Reply>, caller_wait: Duration) -> Status {
+    async fn receive(&self, mut replies: Streaming<C::Reply>, late_after: Duration) -> Status {
         let mut lateness = Lateness::default();
         loop {
             match (replies.message().await, self.stream.upgrade()) {
                 (Ok(Some(reply)), Some(stream)) => {
-                    let unheard = stream.open_calls.lock().answer(C::number(&reply), reply);
-                    let is_late = unheard.is_some_and(|sent| sent.elapsed() >= caller_wait);
+                    let sent = stream.open_calls.lock().answer(C::number(&reply), reply);
+                    let is_late = sent.is_some_and(|sent| sent.elapsed() >= late_after) && !self.is_far();
                     if is_late {
                         counter!(ANSWERS_LATE).increment(1);
                     }
@@ -256,7 +260,7 @@ impl<C: Call> StreamTask<C> {
             if self.peers.get(self.target).is_none() {
                 return no_member();
             }
-            let check = match oldest.map(|sent| sent + self.answer_wait()) {
+            let check = match oldest.map(|sent| sent + self.answer_wait().max(C::MAX_WAIT)) {
                 Some(deadline) if deadline <= Instant::now() => return silent(),
                 Some(deadline) => tick_before(deadline, ANSWER_WAIT),
                 None => next_tick(ANSWER_WAIT),
@@ -283,7 +287,11 @@ impl<C: Call> StreamTask<C> {
     }
 
     fn answer_wait(&self) -> Duration {
-        if self.peers.local.is_far(&self.name()) { 2 * FAR_WAIT } else { ANSWER_WAIT }
+        if self.is_far() { 2 * FAR_WAIT } else { ANSWER_WAIT }
+    }
+
+    fn is_far(&self) -> bool {
+        self.peers.local.is_far(&self.name())
     }
 
     fn name(&self) -> String {
@@ -358,7 +366,7 @@ mod tests {
 
         for (call, clock_ms) in [(sent[1], 20), (sent[0], 10), (99, 30)] {
             let reply = AppendReply { call, clock_ms, ..AppendReply::default() };
-            assert_eq!(stream.open_calls.lock().answer(call, reply), None);
+            assert_eq!(stream.open_calls.lock().answer(call, reply).is_some(), call != 99);
         }
 
         assert_eq!(first.try_recv().unwrap().unwrap().clock_ms, 10);

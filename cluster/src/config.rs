@@ -300,8 +300,8 @@ impl RaftTimings {
         }
     }
 
-    /// Returns how long a leader waits for the answer to an append: as long as the answer can extend its lease.
-    pub(crate) fn append_wait(&self) -> Duration {
+    /// Returns the time after which the answer to an append is late: it hardly extends the lease.
+    pub(crate) fn late_answer(&self) -> Duration {
         self.lease - self.heartbeat / 2
     }
 

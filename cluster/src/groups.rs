@@ -2,12 +2,14 @@
 //!
 //! `open_groups` starts and removes the groups of this node on its `store`. `forwarder` sends commands to the leader: over gRPC, or
 //! directly into the `leader_queue` if this node leads. There the `proposer` makes log entries of the queue. The `forwarder` runs in the
-//! task of the `proposer`. `reporter` reports new leaders, and commands that failed or timed out.
+//! task of the `proposer`. `reporter` reports new leaders, and commands that failed or timed out. `prober` measures the links
+//! on which commands travel.
 
 mod deferred_commands;
 pub mod forwarder;
 pub mod leader_queue;
 pub mod open_groups;
+pub mod prober;
 mod proposer;
 mod reporter;
 pub mod store;

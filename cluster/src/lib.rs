@@ -58,7 +58,7 @@ pub use config::{
 };
 pub use control::clock_comparison::{ClockReport, Clocks, NotConfirmed};
 pub use control::hold::NotReleased;
-pub use control::members::{MemberState, MemberStatus, Members, MembersStatus};
+pub use control::members::{MemberState, MemberStatus, Members, MembersStatus, NodeProgress};
 pub use control::promotion::NotPromoted;
 pub use control::splits::{NotSplit, Splits};
 pub use control::switchover::NotSwitched;

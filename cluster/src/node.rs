@@ -37,6 +37,7 @@ use crate::control::upgrade::Upgrade;
 use crate::events::GroupEvents;
 use crate::groups::Group;
 use crate::groups::open_groups::{GroupStarter, OpenGroups};
+use crate::groups::prober;
 use crate::machine::{CONNECTION_WINDOW, STREAM_WINDOW};
 use crate::membership::discovery_client::DiscoveryClient;
 use crate::membership::local_node::LocalNode;
@@ -101,6 +102,7 @@ impl Node {
         let peers = starter.peers.clone();
         let ended = watch::Sender::new(None);
         let backups = Backups::new(peers.clone(), groups.clone(), starter.snapshots_folder().to_owned());
+        let probes = prober::probe_members(peers.clone(), starter.forward.clone(), config.timings.heartbeat);
         let tasks = starter.tasks_of(GroupId::SYSTEM);
         let (keeper, requests) =
             TopologyKeeper::new(system.clone(), events, local.clone(), config.data.clone());
@@ -122,6 +124,7 @@ impl Node {
         tasks.spawn(
             heartbeats::send_heartbeats(peers.clone(), move || led.all(), config.timings.heartbeat).boxed(),
         );
+        tasks.spawn(probes.boxed());
         let balanced = groups.clone();
         tasks.spawn(
             leader_transfer::balance_leaders(local.clone(), move || balanced.all(), config.timings.settle)

@@ -15,6 +15,7 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 
+use crate::leadership::speeds::Speeds;
 use crate::machine::{self, endpoint};
 use crate::membership::local_node::LocalNode;
 use crate::secrets::Nonce;
@@ -29,6 +30,7 @@ const NONCE_KEY: &str = "vedette-nonce-bin";
 #[derive(Clone)]
 pub struct Peers {
     pub local: LocalNode,
+    pub speeds: Arc<Mutex<Speeds>>,
     open: Arc<Mutex<BTreeMap<NodeId, OpenPeer>>>,
 }
 
@@ -41,7 +43,7 @@ struct OpenPeer {
 
 impl Peers {
     pub fn new(local: LocalNode) -> Peers {
-        Peers { local, open: Arc::default() }
+        Peers { local, speeds: Arc::default(), open: Arc::default() }
     }
 
     /// Returns `None` for a node that is no member or has an invalid address.

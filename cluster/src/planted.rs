@@ -55,6 +55,12 @@ pub enum Planted {
     ReplicasNeverLag,
     /// A leader reports a replica as behind although it has caught up.
     LagNeverEnds,
+    /// A follower that answers keeps its duty, however far it is behind.
+    LateFollowerStays,
+    /// A leader that is much slower than the other voters does not resign.
+    SlowLeaderStays,
+    /// A leader reports a follower without progress as silent, and still grants it leases.
+    LeaseDuringHoldDown,
 }
 
 impl Planted {

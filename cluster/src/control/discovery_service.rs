@@ -62,7 +62,6 @@ impl Membership for DiscoveryService {
         let proven = member.as_ref().is_some_and(|(node, _)| self.local.verify_proof(&proof) == Some(*node));
         if let (Some((node, _)), true, Ok(nonce)) = (&member, proven, Nonce::try_from(&nonce[..])) {
             self.local.record_nonce(*node, nonce);
-            self.local.set_reached();
             // The age of a request is unknown, so its time counts only until this node has asked. The first election may come before that.
             if let Some(time) = wall_ms.filter(|_| !self.local.wall_clocks().borrow().has_read(*node)) {
                 self.local.record_clock(*node, time);

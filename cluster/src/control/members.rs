@@ -31,6 +31,17 @@ pub struct Members {
     pub(super) discovery: Arc<DiscoveryClient>,
 }
 
+/// What one node has measured of its disk, its links and its followers.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NodeProgress {
+    /// The shortest of the last three syncs of the log, or the age of the sync in progress if that is longer.
+    pub sync: Duration,
+    /// The members of this site that have answered no probe for 2 s.
+    pub cannot_reach: Vec<NodeId>,
+    /// The members that answer, but get no lease in some group that this node leads.
+    pub without_progress: BTreeSet<NodeId>,
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MembersStatus {
     pub members: Vec<MemberStatus>,
@@ -122,6 +133,17 @@ impl Members {
     /// Returns what this node knows about the replicas of its groups, the system group included. Sends no requests.
     pub fn replication(&self) -> Vec<GroupReplication> {
         self.groups.all().iter().map(RaftGroup::replication).collect()
+    }
+
+    /// Sends no requests.
+    pub fn progress(&self) -> NodeProgress {
+        let groups = self.groups.all();
+        let Some(any) = groups.first() else { return NodeProgress::default() };
+        NodeProgress {
+            sync: any.own_speed().sync,
+            cannot_reach: any.speeds().unreached_by(any.node()),
+            without_progress: groups.iter().flat_map(RaftGroup::followers_without_progress).collect(),
+        }
     }
 
     /// Returns a connection to another member for services besides those of this crate. It opens when it is used. `None`

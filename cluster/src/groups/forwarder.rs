@@ -5,6 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use placement::{GroupId, NodeId, Urgency};
 use proto::v1::{Proposal, ProposalUrgency, ProposeOutcome, ProposeReply, ProposeRequest};
@@ -24,6 +25,10 @@ use crate::raft::group::Leadership;
 const PAUSE: Duration = Duration::from_millis(20);
 /// Limit of a batch's commands, in bytes.
 const BATCH_BYTES: usize = 256 * 1024;
+/// Fills more than one packet of 1,500 bytes, so a probe fails on a path with a wrong MTU.
+static PROBE_PADDING: [u8; 1_600] = [0; 1_600];
+/// No node has this group, so a manager of 0.4.0 answers a probe without any effect.
+const PROBE_GROUP: GroupId = GroupId(u32::MAX);
 
 /// Call `send_waiting` when a command may be waiting, and after `ready` has returned.
 pub struct Forwarder {
@@ -129,8 +134,16 @@ impl ProposalClient {
         proposals: Vec<Proposal>,
     ) -> Option<ProposeOutcome> {
         let to = Some(self.header.to(group, leader));
-        let request = ProposeRequest { to, batch: 0, incarnation, proposals };
+        let request = ProposeRequest { to, batch: 0, incarnation, proposals, ..ProposeRequest::default() };
         Some(self.calls.call(leader, request).await.ok()?.outcome())
+    }
+
+    /// Sends a message without commands on the stream of the proposals. Returns `None` without an answer.
+    pub async fn probe(&self, node: NodeId) -> Option<ProposeReply> {
+        let to = Some(self.header.to(PROBE_GROUP, node));
+        let request =
+            ProposeRequest { to, padding: Bytes::from_static(&PROBE_PADDING), ..ProposeRequest::default() };
+        self.calls.call(node, request).await.ok()
     }
 }
 

@@ -52,7 +52,7 @@ pub struct GroupStarter {
     config: NodeConfig,
     local: LocalNode,
     store: Store,
-    forward: ProposalClient,
+    pub forward: ProposalClient,
     splits: SplitLink,
     /// The children that the start of the node has found with a log and no snapshot, with the entries of their splits, until they run.
     unwritten: BTreeMap<GroupId, u64>,
@@ -110,7 +110,7 @@ impl GroupStarter {
             counted_start: 0,
             unwritten: BTreeMap::new(),
             forward: ProposalClient::new(local.header(), peers.clone()),
-            appends: Calls::new(peers.clone(), config.timings.append_wait()),
+            appends: Calls::new(peers.clone(), config.timings.late_answer()),
             splits: SplitLink { children, topology: local.watch_topology() },
             peers,
             config,
@@ -253,7 +253,7 @@ impl GroupStarter {
             acknowledgements: Arc::default(),
             follower_delay,
             reversion: Arc::default(),
-            append_wait: timings.append_wait(),
+            resigning: Arc::default(),
         };
         let tasks = self.tasks.entry(id).or_default();
         let raft = RaftGroup::start(network, applier, snapshots, timings, limits, tasks);

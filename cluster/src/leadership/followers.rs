@@ -1,8 +1,8 @@
 //! What a leader sends to each follower at a tick: nothing, a heartbeat, or also an append.
 //!
 //! A heartbeat is cheap and waits for no disk, because it passes openraft at neither end. For the same reason it does not show that the
-//! group works. So an append is due every few seconds, and at each tick while the follower is not current. If no append is answered then,
-//! the heartbeats end, and the silence of a node whose disk or group has failed causes an election or a takeover.
+//! group works. So an append is due every few seconds, and at each tick while the follower is not current. `progress` judges a follower
+//! that accepts heartbeats and stores no records.
 //!
 //! This type reads no clock; the caller passes the time.
 
@@ -17,9 +17,6 @@ use crate::leadership::raft_role::LeaderId;
 
 /// The longest time between two appends to a current follower.
 const APPEND_EVERY: Duration = Duration::from_secs(2);
-/// How long heartbeats continue while a due append is not answered. With the last lease this bridges a stall of 1 s, and with the
-/// election it stays within the 2 s of a takeover.
-const MAX_STALL: Duration = Duration::from_millis(900);
 
 /// Report the answers, and call `tick` once in each heartbeat interval.
 #[derive(Debug)]
@@ -37,7 +34,6 @@ struct Follower {
     last_answer: FollowerAnswer,
     /// When the last answered append was sent.
     append_sent: Instant,
-    append_due_since: Option<Instant>,
     takes_heartbeats: bool,
     /// According to the answer to the last heartbeat.
     is_current: bool,
@@ -75,10 +71,10 @@ impl Followers {
     }
 
     /// Returns `None` without other members.
-    pub fn tick(&mut self, leader_id: LeaderId, now: Instant) -> Option<DueMessages> {
+    pub fn tick(&self, leader_id: LeaderId, now: Instant) -> Option<DueMessages> {
         let mut due = DueMessages::default();
         for node in &self.members {
-            let follower = self.answered.get_mut(node).filter(|follower| follower.leader_id == leader_id);
+            let follower = self.answered.get(node).filter(|follower| follower.leader_id == leader_id);
             let Some(follower) = follower else {
                 due.needs_append = true;
                 continue;
@@ -86,12 +82,8 @@ impl Followers {
             if now < follower.append_sent + self.recent {
                 continue;
             }
-            if !follower.is_current || now >= follower.append_sent + APPEND_EVERY {
-                follower.append_due_since.get_or_insert(now);
-            }
-            due.needs_append |= follower.append_due_since.is_some();
-            let has_failed = follower.append_due_since.is_some_and(|since| now > since + MAX_STALL);
-            if follower.takes_heartbeats && !has_failed {
+            due.needs_append |= !follower.is_current || now >= follower.append_sent + APPEND_EVERY;
+            if follower.takes_heartbeats {
                 due.heartbeats.push(*node);
             }
         }
@@ -119,7 +111,6 @@ impl Followers {
             leader_id,
             last_answer: answer,
             append_sent: answer.sent,
-            append_due_since: None,
             takes_heartbeats,
             is_current: was_current && takes_heartbeats,
         };
@@ -162,7 +153,7 @@ mod tests {
 
     #[test]
     fn a_current_follower_gets_only_heartbeats_and_none_while_appends_flow() {
-        let (mut followers, answer) = current();
+        let (followers, answer) = current();
 
         assert_eq!(followers.tick(LEADER, answer.sent + TICK / 4), due(&[], false));
         assert_eq!(followers.tick(LEADER, answer.sent + TICK), due(&[NODE], false));
@@ -178,13 +169,11 @@ mod tests {
     }
 
     #[test]
-    fn heartbeats_outlast_a_stall_and_end_if_no_append_is_answered() {
-        let (mut followers, answer) = current();
-        let asked = answer.sent + APPEND_EVERY;
+    fn heartbeats_continue_while_a_due_append_is_not_answered() {
+        let (followers, answer) = current();
 
-        assert_eq!(followers.tick(LEADER, asked), due(&[NODE], true));
-        assert_eq!(followers.tick(LEADER, asked + MAX_STALL), due(&[NODE], true));
-        assert_eq!(followers.tick(LEADER, asked + MAX_STALL + TICK), due(&[], true));
+        assert_eq!(followers.tick(LEADER, answer.sent + APPEND_EVERY), due(&[NODE], true));
+        assert_eq!(followers.tick(LEADER, answer.sent + 2 * APPEND_EVERY), due(&[NODE], true));
     }
 
     #[test]

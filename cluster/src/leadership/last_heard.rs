@@ -4,6 +4,8 @@
 //! from the time when the node became a member, because before that it had no reason to send anything. The previous
 //! leader is an exception: it had to send heartbeats, and its silence caused the election.
 //!
+//! A member that is held down (`progress`) counts as silent since its last answer before that.
+//!
 //! This type reads no clock; the caller passes the time.
 
 use std::collections::BTreeMap;
@@ -14,13 +16,11 @@ use tokio::time::Instant;
 
 use crate::leadership::raft_role::RaftRole;
 
-/// A leader ignores the requests of a member that has not answered for longer.
-const MAX_UNANSWERED: Duration = Duration::from_secs(3);
-
 #[derive(Debug, Default)]
 pub struct LastHeard {
     at: BTreeMap<NodeId, Instant>,
-    answered: BTreeMap<NodeId, Instant>,
+    /// For each member that is held down in this leadership: its time in `at` when the hold-down began.
+    held_down: BTreeMap<NodeId, Instant>,
     /// When each member last ended a silence of at least `min_silence` under this node's leadership.
     returned: BTreeMap<NodeId, Instant>,
     min_silence: Duration,
@@ -31,27 +31,16 @@ impl LastHeard {
         LastHeard { min_silence, ..LastHeard::default() }
     }
 
-    /// A member that the leader cannot reach has no lease, but keeps asking for pre-votes. If those requests counted, the member would
-    /// keep its subscriptions without serving them.
+    /// A leader counts only answers. A member that it cannot reach has no lease, but keeps asking for pre-votes. If those requests counted,
+    /// the member would keep its subscriptions without serving them.
     pub fn record_request(&mut self, node: NodeId, role: &RaftRole, now: Instant) {
-        if let Some(since) = role.leading_since {
-            let answered = self.answered.get(&node).map_or(since, |at| since.max(*at));
-            if now.saturating_duration_since(answered) > MAX_UNANSWERED {
-                return;
-            }
+        if !role.is_leading() {
+            self.record(node, role, now);
         }
-        self.record(node, role, now);
-    }
-
-    pub fn record_answer(&mut self, node: NodeId, role: &RaftRole, now: Instant) {
-        if role.members.contains(&node) {
-            self.answered.insert(node, now);
-        }
-        self.record(node, role, now);
     }
 
     /// Records a message of a member. Others are ignored, so that unknown nodes cannot use memory.
-    fn record(&mut self, node: NodeId, role: &RaftRole, now: Instant) {
+    pub fn record(&mut self, node: NodeId, role: &RaftRole, now: Instant) {
         if role.members.contains(&node) {
             if self.silence(node, role, now).is_some_and(|silence| silence >= self.min_silence) {
                 self.returned.insert(node, now);
@@ -61,10 +50,27 @@ impl LastHeard {
         }
     }
 
+    /// Lets the silence of a member grow although it answers. The caller must grant it no lease until [`Self::release`]: no earlier grant is
+    /// newer than its last answer, so the silence then proves the end of its lease, as that of a dead member does.
+    pub fn hold_down(&mut self, node: NodeId, now: Instant) {
+        self.held_down.insert(node, self.at(node).unwrap_or(now));
+    }
+
+    /// Ends a hold-down. The member counts as returned, because its takeover may still be pending.
+    pub fn release(&mut self, node: NodeId, now: Instant) {
+        self.held_down.remove(&node);
+        self.returned.insert(node, now);
+    }
+
+    /// Call it when a leadership ends. The members may get leases from the next leader.
+    pub fn release_all(&mut self) {
+        self.held_down.clear();
+    }
+
     /// Removes former members. The silence of a new member counts from now on.
     pub fn set_members(&mut self, role: &RaftRole, now: Instant) {
         self.at.retain(|node, _| role.members.contains(node));
-        self.answered.retain(|node, _| role.members.contains(node));
+        self.held_down.retain(|node, _| role.members.contains(node));
         self.returned.retain(|node, _| role.members.contains(node));
         for node in &role.members {
             self.at.entry(*node).or_insert(now);
@@ -89,7 +95,8 @@ impl LastHeard {
     fn silence(&self, node: NodeId, role: &RaftRole, now: Instant) -> Option<Duration> {
         let since = role.leading_since?;
         let counted_since = if role.followed == Some(node) { None } else { Some(since) };
-        Some(now.saturating_duration_since(self.at(node).max(counted_since).unwrap_or(since)))
+        let heard = self.held_down.get(&node).copied().or(self.at(node));
+        Some(now.saturating_duration_since(heard.max(counted_since).unwrap_or(since)))
     }
 }
 
@@ -140,16 +147,33 @@ mod tests {
         let start = Instant::now();
         let role = members(&[1, 2], Some(start));
         let mut last_heard = LastHeard::default();
-        last_heard.record_answer(NodeId(2), &role, start + ms(1_000));
+        last_heard.record(NodeId(2), &role, start + ms(1_000));
 
-        for at in [4_000, 4_400, 4_800] {
+        for at in [1_200, 1_600, 2_000] {
             last_heard.record_request(NodeId(2), &role, start + ms(at));
         }
 
         assert_eq!(
-            last_heard.silences(NodeId(1), &role, start + ms(5_000)),
+            last_heard.silences(NodeId(1), &role, start + ms(2_000)),
             Some(vec![(NodeId(2), ms(1_000))])
         );
+    }
+
+    #[test]
+    fn a_member_that_is_held_down_is_silent_since_its_last_answer_before_that() {
+        let start = Instant::now();
+        let role = members(&[1, 2], Some(start));
+        let mut last_heard = LastHeard::new(ms(450));
+        let silence = |last_heard: &LastHeard| last_heard.silence(NodeId(2), &role, start + ms(1_000));
+        last_heard.record(NodeId(2), &role, start + ms(100));
+
+        last_heard.hold_down(NodeId(2), start + ms(150));
+        last_heard.record(NodeId(2), &role, start + ms(990));
+        assert_eq!(silence(&last_heard), Some(ms(900)));
+        last_heard.release(NodeId(2), start + ms(1_000));
+
+        assert_eq!(silence(&last_heard), Some(ms(10)));
+        assert_eq!(last_heard.returned(NodeId(2)), Some(start + ms(1_000)));
     }
 
     #[test]

@@ -33,10 +33,8 @@ pub struct LeaderBalancer {
 pub struct GroupHealth {
     pub term: u64,
     pub voters: BTreeSet<NodeId>,
-    /// The reachable voters and this node, without those that are drained or leave. Only the planned leader, if it is among them.
+    /// The reachable voters and this node, without those that are drained, leave or are too slow. Only the planned leader, if it is among them.
     pub live: BTreeSet<NodeId>,
-    /// No proposal reaches this node, so the transfer waits only for a second check.
-    pub is_unreachable: bool,
 }
 
 impl LeaderBalancer {
@@ -61,7 +59,7 @@ impl LeaderBalancer {
             Some((before, since)) if *before == health => {
                 let due = self.not_before.map_or(*since + self.settle, |at| at.max(*since + self.settle));
                 let wanted = preferred_leader(group, &health.voters, |voter| health.live.contains(&voter));
-                wanted.filter(|wanted| *wanted != self.me && (health.is_unreachable || now >= due))
+                wanted.filter(|wanted| *wanted != self.me && now >= due)
             }
             _ => {
                 self.steady.insert(group, (health, now));
@@ -115,16 +113,6 @@ mod tests {
     }
 
     #[test]
-    fn an_unreachable_leader_transfers_a_group_at_the_second_check_without_a_pause() {
-        let (mut balancer, start) = steady();
-        let health = Some(GroupHealth { live: ids(&[2]), is_unreachable: true, ..healthy() });
-        balancer.transferred(false, start);
-
-        assert_eq!(balancer.next_transfer(GroupId(1), health.clone(), start), None);
-        assert_eq!(balancer.next_transfer(GroupId(1), health, start + MOMENT), Some(NodeId(2)));
-    }
-
-    #[test]
     fn the_pause_doubles_after_each_failure() {
         let (mut balancer, start) = steady();
         let now = start + SETTLE;
@@ -154,7 +142,7 @@ mod tests {
     }
 
     fn healthy() -> GroupHealth {
-        GroupHealth { term: 3, voters: ids(&[1, 2, 3]), live: ids(&[1, 2, 3]), is_unreachable: false }
+        GroupHealth { term: 3, voters: ids(&[1, 2, 3]), live: ids(&[1, 2, 3]) }
     }
 
     fn ids(ids: &[u64]) -> BTreeSet<NodeId> {

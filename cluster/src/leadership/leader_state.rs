@@ -16,6 +16,7 @@ use crate::leadership::election_timer::{ElectionStep, ElectionTimer};
 use crate::leadership::followers::{DueMessages, FollowerAnswer, Followers};
 use crate::leadership::last_heard::LastHeard;
 use crate::leadership::lease::Lease;
+use crate::leadership::progress::{MemberProgress, ProgressSample};
 use crate::leadership::raft_role::{LeaderId, RaftRole};
 use crate::leadership::vote_guard::VoteGuard;
 use crate::machine;
@@ -39,6 +40,7 @@ struct Known {
     followers: Followers,
     vote_guard: VoteGuard,
     last_heard: LastHeard,
+    progress: MemberProgress,
     election_timer: ElectionTimer,
     /// The last split that this node has written as leader.
     split: Option<OwnSplit>,
@@ -70,7 +72,7 @@ pub struct LeaderReport {
 
 impl Known {
     fn acknowledge(&mut self, leader_id: LeaderId, follower: NodeId, answer: FollowerAnswer) {
-        self.last_heard.record_answer(follower, &self.role, answer.received);
+        self.last_heard.record(follower, &self.role, answer.received);
         self.lease.acknowledge(leader_id, follower, answer.sent);
     }
 
@@ -92,6 +94,7 @@ impl LeaderState {
             followers: Followers::new(timings),
             vote_guard: VoteGuard::default(),
             last_heard: LastHeard::new(timings.lease),
+            progress: MemberProgress::default(),
             election_timer: ElectionTimer::new(me, group, timings, started),
             split: None,
             last_child: GroupId::SYSTEM,
@@ -104,13 +107,15 @@ impl LeaderState {
     pub fn set_role(&self, mut role: RaftRole) {
         let now = Instant::now();
         let mut known = self.known.lock();
-        let Known { role: before, accepted, last_heard, election_timer, .. } = &mut *known;
+        let Known { role: before, accepted, last_heard, progress, election_timer, .. } = &mut *known;
         if role.leader_id < *accepted {
             role.leading_since = None;
         }
         if role.leader_id == before.leader_id && role.is_leading() == before.is_leading() {
             role.leading_since = before.leading_since;
             role.led_from = before.led_from;
+        } else {
+            last_heard.release_all();
         }
         let leader = role.leader_id.map(|leader_id| leader_id.leader).filter(|leader| *leader != self.me);
         role.followed = leader.or(before.followed);
@@ -120,6 +125,7 @@ impl LeaderState {
             election_timer.leader_seen(now);
         }
         last_heard.set_members(&role, now);
+        progress.set_role(&role);
         *before = role;
     }
 
@@ -143,7 +149,7 @@ impl LeaderState {
     pub fn record_answer(&self, node: NodeId) {
         let mut known = self.known.lock();
         let Known { role, last_heard, .. } = &mut *known;
-        last_heard.record_answer(node, role, Instant::now());
+        last_heard.record(node, role, Instant::now());
     }
 
     pub fn last_heard(&self, node: NodeId) -> Option<Instant> {
@@ -242,13 +248,60 @@ impl LeaderState {
 
     /// Returns what to send at this tick; `None` unless this node leads other members.
     pub fn due_messages(&self, now: Instant) -> Option<(LeaderId, DueMessages)> {
-        let mut known = self.known.lock();
+        let known = self.known.lock();
         let leader_id = known.role.leader_id.filter(|_| known.role.is_leading())?;
         Some((leader_id, known.followers.tick(leader_id, now)?))
     }
 
+    /// Returns the answer on which the next lease of a follower rests; `None` if it must get no lease.
     pub fn last_answer(&self, leader_id: LeaderId, follower: NodeId) -> Option<FollowerAnswer> {
-        self.known.lock().followers.last_answer(leader_id, follower)
+        let mut known = self.known.lock();
+        if known.progress.is_held_down(follower) && !Planted::LeaseDuringHoldDown.is_on() {
+            return None;
+        }
+        known.followers.last_answer(leader_id, follower)
+    }
+
+    /// Returns when the newest message was sent that a follower has answered in this leadership.
+    pub fn acknowledged_by(&self, leader_id: LeaderId, follower: NodeId) -> Option<Instant> {
+        self.known.lock().lease.acknowledged_by(leader_id, follower)
+    }
+
+    /// Applies the rule of progress at one tick. Returns the followers whose hold-down has begun or ended.
+    pub fn record_progress(&self, leader_id: LeaderId, sample: &ProgressSample) -> Vec<NodeId> {
+        let mut known = self.known.lock();
+        let Known { role, progress, last_heard, .. } = &mut *known;
+        if role.leader_id != Some(leader_id) || !role.is_leading() {
+            return Vec::new();
+        }
+        // The grants end and the silence begins under one lock. A grant in between would outlast the silence.
+        let changed = progress.tick(role, sample);
+        for node in &changed {
+            if progress.is_held_down(*node) {
+                last_heard.hold_down(*node, Instant::now());
+            } else {
+                last_heard.release(*node, Instant::now());
+            }
+        }
+        changed
+    }
+
+    pub fn is_held_down(&self, follower: NodeId) -> bool {
+        self.known.lock().progress.is_held_down(follower)
+    }
+
+    /// See [`MemberProgress::is_trusted`].
+    pub fn is_trusted(&self, follower: NodeId) -> bool {
+        self.known.lock().progress.is_trusted(follower)
+    }
+
+    /// See [`MemberProgress::resigns`].
+    pub fn resigns(&self) -> bool {
+        self.known.lock().progress.resigns()
+    }
+
+    pub fn lease_length(&self) -> Duration {
+        self.known.lock().lease.length()
     }
 
     /// Records that a follower has accepted this node as its leader in an append.
@@ -404,8 +457,8 @@ impl LeaderState {
 pub struct Leading {
     /// The term in which this node leads. Decisions based on `silences` are valid in this term only.
     pub term: u64,
-    /// For every other member, the time since its last message. It counts from the start of this leadership at the
-    /// earliest, except for the previous leader.
+    /// For every other member, the time since its last answer, or since its last answer before a hold-down (`progress`). It counts from
+    /// the start of this leadership at the earliest, except for the previous leader.
     pub silences: Vec<(NodeId, Duration)>,
 }
 

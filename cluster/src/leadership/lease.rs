@@ -25,6 +25,9 @@
 //! member that returns between the decision of the consumer and its proposal. That member can hold a lease until the proposal is in the
 //! log, so the consumer must tolerate a short overlap; the presence agent does so by its epochs.
 //!
+//! A member without progress answers, so its silence proves nothing. The leader first stops its grants, and counts its silence from the
+//! last answer before that (`LastHeard::hold_down`).
+//!
 //! During a transfer of the leadership, voters may vote before the lease ends. So the former leader's lease is certainly over only
 //! when every member has answered the new leader, or a lease after the election.
 //!
@@ -146,15 +149,15 @@ impl Lease {
         others.all(|member| self.acknowledged_by(leader_id, *member).is_some())
     }
 
+    /// Returns when the append was sent that a follower acknowledged last in this leadership.
+    pub fn acknowledged_by(&self, leader_id: LeaderId, follower: NodeId) -> Option<Instant> {
+        self.acknowledged.as_ref().filter(|(of, _)| *of == leader_id)?.1.get(&follower).copied()
+    }
+
     /// Returns the newest grant of this leadership whose entries are all applied.
     fn newest_grant(&self, leader_id: LeaderId, applied: u64) -> Option<&Grant> {
         let (_, grants) = self.granted.as_ref().filter(|(of, _)| *of == leader_id)?;
         grants.iter().rev().find(|grant| grant.log_end <= applied)
-    }
-
-    /// Returns when the append was sent that a follower acknowledged last in this leadership.
-    fn acknowledged_by(&self, leader_id: LeaderId, follower: NodeId) -> Option<Instant> {
-        self.acknowledged.as_ref().filter(|(of, _)| *of == leader_id)?.1.get(&follower).copied()
     }
 }
 

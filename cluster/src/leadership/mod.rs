@@ -7,6 +7,7 @@
 //! | `lease` | until when a node may act on what it owns |
 //! | `last_heard` | when each member last sent something |
 //! | `followers`, `vote_guard` | when a leader sends a heartbeat, and whether a follower accepts it |
+//! | `speeds`, `progress` | how fast the members are, and which of them loses its duty although it answers |
 //! | `leader_state` | all of the above behind one lock, with the machine's clock |
 //! | `leader_balancer`, `transfer_order` | which voter should lead a group, and how it gets the leadership |
 //!
@@ -18,6 +19,8 @@ pub mod last_heard;
 pub mod leader_balancer;
 pub mod leader_state;
 pub mod lease;
+pub mod progress;
 pub mod raft_role;
+pub mod speeds;
 pub mod transfer_order;
 pub mod vote_guard;

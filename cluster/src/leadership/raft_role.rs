@@ -61,8 +61,8 @@ impl Voters {
         !self.0.is_empty() && self.0.iter().all(majority)
     }
 
-    /// Returns the latest time that a majority of each set has reached.
-    pub fn majority_at(&self, at: impl Fn(NodeId) -> Option<Instant>) -> Option<Instant> {
+    /// Returns the highest value, such as the latest time, that a majority of each set has reached.
+    pub fn majority_at<T: Copy + Ord>(&self, at: impl Fn(NodeId) -> Option<T>) -> Option<T> {
         let of_set = |set: &BTreeSet<NodeId>| {
             let mut times: Vec<_> = set.iter().filter_map(|voter| at(*voter)).collect();
             times.sort_unstable_by(|a, b| b.cmp(a));

@@ -23,8 +23,6 @@ use crate::secrets::{Keys, Nonce, PROOF};
 
 /// Nonces that are kept; beyond this number those of non-members are dropped.
 const NONCES: usize = 256;
-/// Each member asks this node for its clock every 3 s, and may wait another 1.5 s for a silent member.
-const REACHABLE_FOR: Duration = Duration::from_secs(5);
 
 /// Clones share their state.
 #[derive(Clone)]
@@ -65,8 +63,6 @@ struct Shared {
     replaced: AtomicBool,
     /// See `succession::rivals`.
     rivals: Mutex<Vec<String>>,
-    /// When the last request of another node arrived.
-    reached_at: Mutex<Option<Instant>>,
     agreement: AgreementFile,
 }
 
@@ -118,7 +114,6 @@ impl LocalNode {
             leaving: AtomicBool::new(false),
             replaced: AtomicBool::new(false),
             rivals: Mutex::default(),
-            reached_at: Mutex::default(),
             agreement: AgreementFile::new(&config.data),
         }));
         local.follow_topology();
@@ -368,19 +363,6 @@ impl LocalNode {
 
     pub fn is_leaving(&self) -> bool {
         self.0.leaving.load(Ordering::Relaxed)
-    }
-
-    pub fn set_reached(&self) {
-        *self.0.reached_at.lock() = Some(Instant::now());
-    }
-
-    pub fn was_reached(&self) -> bool {
-        self.0.reached_at.lock().is_some()
-    }
-
-    /// Returns whether a request of another node has arrived in the last seconds.
-    pub fn is_reachable(&self) -> bool {
-        self.0.reached_at.lock().is_some_and(|at| at.elapsed() < REACHABLE_FOR)
     }
 
     pub fn agreement(&self) -> &AgreementFile {

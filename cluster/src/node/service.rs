@@ -19,6 +19,7 @@ use tracing::{info, warn};
 use crate::backup::copies;
 use crate::calls::UNANSWERED;
 use crate::groups::open_groups::OpenGroups;
+use crate::groups::prober;
 use crate::machine;
 use crate::membership::local_node::LocalNode;
 use crate::membership::message_filter::{MessageFilter, Rejection};
@@ -94,7 +95,6 @@ impl Service {
         let serving = self.0.serving.get();
         let serving = serving.ok_or_else(|| Status::unavailable("this node does not take part yet"))?;
         self.admit(serving, &to, proven)?;
-        self.0.local.set_reached();
         Ok((&serving.groups, to))
     }
 
@@ -236,7 +236,10 @@ impl Service {
             None => ProposeOutcome::NotLeader,
         };
         let back = self.0.local.header().to(GroupId(to.group), NodeId(to.source));
-        Ok(v1::ProposeReply { to: Some(back), batch: request.batch, outcome: outcome.into() })
+        let is_probe = !request.padding.is_empty();
+        let system = if is_probe { groups.get(GroupId::SYSTEM) } else { None };
+        let speed = system.map(|system| prober::speed_message(system.own_speed()));
+        Ok(v1::ProposeReply { to: Some(back), batch: request.batch, outcome: outcome.into(), speed })
     }
 }
 

@@ -206,11 +206,15 @@ pub async fn report_majority(groups: OpenGroups, peers: Peers, members: Members)
                 let silent = groups.iter().filter(|group| !group.is_led()).flat_map(RaftGroup::silent_voters);
                 let silent: BTreeSet<_> = silent.map(|node| peers.name_of(node)).collect();
                 let silent: Vec<_> = silent.into_iter().collect();
-                if topology.members.len() > 1 && !peers.local.is_reachable() {
+                let not_reaching =
+                    groups.first().map(|group| group.speeds().not_reaching(me)).unwrap_or_default();
+                if !not_reaching.is_empty() {
+                    let managers: Vec<_> = not_reaching.into_iter().map(|node| peers.name_of(node)).collect();
                     warn!(
                         address = peers.local.member().grpc,
-                        "No other manager has reached this manager lately. If they run, check that this address leads to \
-                         `manager.grpc`"
+                        managers = managers.join(", "),
+                        "Other managers run, but do not reach this manager. Check that this address leads to `manager.grpc`, and \
+                         the firewall and the MTU on the way"
                     );
                 }
                 let sync = groups.iter().map(RaftGroup::sync_time).max().unwrap_or_default();
@@ -218,7 +222,7 @@ pub async fn report_majority(groups: OpenGroups, peers: Peers, members: Members)
                     warn!(
                         ?sync,
                         "The managers have no leader, although all answer: nothing can be changed or read here. With syncs of \
-                         more than 0.2 s their disks are too slow; otherwise check that the others reach `manager.grpc` of this manager"
+                         more than 1 s their disks are too slow; otherwise check that the others reach `manager.grpc` of this manager"
                     )
                 } else {
                     warn!(

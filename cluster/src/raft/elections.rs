@@ -95,7 +95,7 @@ impl Elections {
                 },
                 // The topology says which members are standbys, so it can change the role without a change in openraft.
                 Ok(()) = topology.changed() => leads_as_only_voter = self.follow_role(),
-                Some((round, voter)) = self.pre_votes.recv() => if self.count_pre_vote(round, voter) {
+                Some((round, voter)) = self.pre_votes.recv() => if self.leader_state.pre_vote_granted(round, voter) {
                     self.elect().await;
                 },
                 () = tokio::time::sleep_until(wake), if needs_timer => self.show(),
@@ -138,15 +138,11 @@ impl Elections {
     /// Does what the election timer requires now. Returns when to check again.
     async fn step(&mut self) -> Instant {
         self.group.note_append_in_progress();
-        self.leader_state.set_voter_distance(self.group.voter_distance());
+        self.leader_state.set_voter_distance(self.voter_distance());
         let retry = Instant::now() + self.answer_wait;
         match self.leader_state.election_step(self.group.sync_time()) {
             _ if self.group.is_transferring() => retry,
             ElectionStep::Wait { until } => until,
-            // Do not stand before another member has reached this node. A node that has returned without its address could
-            // win an election and keep its lease, but would receive no proposals. The wait is short: the other members ask
-            // each node for its clock at their start and every few seconds.
-            ElectionStep::Ask { .. } if !self.network.peers.local.was_reached() => retry,
             ElectionStep::Ask { round } => {
                 self.ask(round);
                 retry
@@ -165,7 +161,7 @@ impl Elections {
         let may_lack_records = self.group.may_lack_records();
         let has_seen_longer_log = Arc::new(AtomicBool::new(false));
         let asked = Instant::now();
-        let others_answer_until = asked + self.answer_wait / 2 + self.group.voter_distance();
+        let others_answer_until = asked + self.answer_wait / 2 + self.voter_distance();
         let voters = self.leader_state.role().voters.all();
         // With this node, half of the voters are a majority.
         let needed_answers = voters.len() / 2;
@@ -175,7 +171,7 @@ impl Elections {
                 continue;
             }
             let link = self.network.link(voter);
-            let wait = self.answer_wait + self.group.voter_distance() + LATE_ANSWER_WAIT;
+            let wait = self.answer_wait + self.voter_distance() + LATE_ANSWER_WAIT;
             let answers = answers.clone();
             let leader_state = self.leader_state.clone();
             let pre_vote_sender = self.pre_vote_sender.clone();
@@ -202,10 +198,20 @@ impl Elections {
         }
     }
 
-    /// Returns whether this node starts an election. An unreachable node would lead without receiving proposals. It still asks for
-    /// pre-votes, because after a partition these requests show the other voters that they are reachable.
-    fn count_pre_vote(&self, round: u64, voter: NodeId) -> bool {
-        self.network.peers.local.is_reachable() && self.leader_state.pre_vote_granted(round, voter)
+    /// Returns how much longer than usual a pre-vote may take. A majority with a slow link could otherwise elect no leader.
+    fn voter_distance(&self) -> Duration {
+        let between_sites = self.group.voter_distance();
+        if self.had_lease {
+            return between_sites;
+        }
+        let voters = self.leader_state.role().voters;
+        let round_trip = self.group.speeds().majority_round_trip(self.group.node(), &voters);
+        // A longer time is that of a broken link, and an election must follow the end of a partition at once.
+        if round_trip < self.leader_state.lease_length() {
+            between_sites.max(round_trip)
+        } else {
+            between_sites
+        }
     }
 
     async fn elect(&self) {

@@ -254,9 +254,10 @@ impl RaftGroup {
         }
     }
 
-    /// Returns whether this node transfers its leadership or stops.
+    /// Returns whether this node transfers its leadership, resigns or stops.
     pub fn is_transferring(&self) -> bool {
-        self.0.stopping.load(Ordering::Relaxed) || self.0.transferring.load(Ordering::Relaxed)
+        let Inner { stopping, transferring, network, .. } = &*self.0;
+        [stopping, transferring, &network.resigning].iter().any(|flag| flag.load(Ordering::Relaxed))
     }
 
     pub fn server_metrics(&self) -> watch::Receiver<RaftServerMetrics<u64, EmptyNode>> {

@@ -149,8 +149,9 @@ impl GroupLog {
         self.0.writer.sync_time()
     }
 
-    pub fn waits_for_slow_disk(&self) -> bool {
-        self.0.writer.waits_for_slow_disk()
+    /// See [`LogWriter::usual_sync_time`].
+    pub fn usual_sync_time(&self) -> Duration {
+        self.0.writer.usual_sync_time()
     }
 
     /// See [`LogWriter::busy_for`].

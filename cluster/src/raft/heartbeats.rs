@@ -53,17 +53,17 @@ pub async fn send_heartbeats(peers: Peers, open_groups: impl Fn() -> Vec<RaftGro
         let mut batches = BTreeMap::<NodeId, HeartbeatBatch>::new();
         let mut has_followers = false;
         for group in open_groups() {
-            let Some((leader_id, due)) = group.leader_state().due_messages(sent) else { continue };
+            let Some((leader_id, due)) = group.leader_state().due_messages(sent) else {
+                group.end_resignation();
+                continue;
+            };
             has_followers = true;
+            if !group.check_progress(leader_id, sent) {
+                continue;
+            }
             if due.needs_append {
                 // A group with a full queue must not delay the others. The next tick asks again.
                 let _ = group.0.raft.trigger().heartbeat().now_or_never();
-            }
-            // Heartbeats keep the leader through a short stall of its disk. A disk that stays slow delays every change, so
-            // stop them: the silence lets the followers elect another leader.
-            if group.0.log.waits_for_slow_disk() {
-                debug!(group = %group.id(), "No heartbeat: the disk is slow");
-                continue;
             }
             // The role follows a new vote with a delay. Check the stored vote, or a node that has voted for another would
             // still grant leases.
@@ -133,7 +133,7 @@ impl HeartbeatBatch {
 }
 
 impl RaftGroup {
-    /// Handles a heartbeat of the node `leader`. Returns `None` if this group does not follow that node in that term.
+    /// Handles a heartbeat of the node `leader`. Returns `None` if this group does not follow that node in that term, or its disk hangs.
     pub fn accept_heartbeat(
         &self,
         leader: NodeId,
@@ -145,6 +145,9 @@ impl RaftGroup {
             our_clock: heartbeat.your_clock_ms,
             log_end: heartbeat.log_end,
         };
+        if self.disk_hangs_for().is_some() {
+            return None;
+        }
         if !self.has_stored_leader(report.leader_id) || !self.leader_state().admit_heartbeat(report) {
             return None;
         }

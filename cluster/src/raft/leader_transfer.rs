@@ -95,12 +95,12 @@ impl RaftGroup {
             && !self.is_transferring()
             && self.leader_state().lease_until(u64::MAX).is_some();
         let mut live = self.live_voters();
-        let is_well = leads && live.iter().all(|voter| members.has_caught_up(*voter));
-        // An unreachable leader keeps its lease, but receives no proposals.
-        let is_unreachable = !self.0.network.peers.local.is_reachable();
-        if !is_unreachable {
-            live.insert(self.0.network.header.node);
+        // A leader that must go takes any successor.
+        if self.may_lead(self.node()) {
+            live.retain(|voter| self.is_fit_to_lead(*voter));
         }
+        let is_well = leads && live.iter().all(|voter| members.has_caught_up(*voter));
+        live.insert(self.node());
         live.retain(|node| self.may_lead(*node));
         if let Some(planned) = topology
             .replicas_of(self.id())
@@ -109,12 +109,7 @@ impl RaftGroup {
         {
             live = BTreeSet::from([planned]);
         }
-        is_well.then(|| GroupHealth {
-            term: self.status().term,
-            voters: voters.clone(),
-            live,
-            is_unreachable,
-        })
+        is_well.then(|| GroupHealth { term: self.status().term, voters: voters.clone(), live })
     }
 
     /// Sends deferred commands and delayed entries at once, because a successor needs the whole log.
@@ -138,9 +133,11 @@ impl RaftGroup {
         let voters = self.leader_state().role().voters;
         let wanted = wanted.or_else(|| {
             preferred_leader(network.group, &voters.all(), |voter| {
-                successors.contains(&voter) && self.may_lead(voter)
+                successors.contains(&voter) && self.may_lead(voter) && self.is_fit_to_lead(voter)
             })
         });
+        // A slow leader is better than a withdrawn one.
+        let wanted = wanted.or_else(|| successors.iter().copied().find(|voter| self.may_lead(*voter)));
         // A withdrawn leader is better than none.
         let wanted = wanted.or_else(|| successors.first().copied());
         let Some(wanted) = wanted else {

@@ -6,7 +6,7 @@
 use std::io;
 use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -24,9 +24,8 @@ use crate::metrics::{JOBS_PER_SYNC, ROUND_SECONDS};
 const QUEUE: usize = 1024;
 /// A batch takes no more jobs once it has this many bytes.
 const ROUND_BYTES: usize = 4 * 1024 * 1024;
-/// A disk is slow, and not just stalled, after this many rounds in a row that each took `SLOW_ROUND`.
-const SLOW_ROUNDS: u32 = 3;
-const SLOW_ROUND: Duration = Duration::from_millis(400);
+/// A disk is slow, and has not just stalled, if this many syncs in a row are slow.
+const RECENT_SYNCS: usize = 3;
 
 /// Sends jobs to the writer thread.
 #[derive(Clone)]
@@ -35,12 +34,16 @@ pub struct LogWriter {
     /// The start of the round in progress.
     busy_since: Arc<Mutex<Option<Instant>>>,
     sync_time: Arc<SyncTime>,
-    waits_for_slow_disk: Arc<AtomicBool>,
 }
 
-/// How long a sync takes at present, in microseconds: the longest recent one, decreasing with each shorter one.
+/// How long a sync takes at present, in microseconds. Only the writer thread changes it.
 #[derive(Debug, Default)]
-struct SyncTime(AtomicU64);
+struct SyncTime {
+    /// The longest recent sync, decreasing with each shorter one.
+    peak: AtomicU64,
+    /// The last syncs, newest first.
+    recent: [AtomicU64; RECENT_SYNCS],
+}
 
 pub enum Job {
     /// Changes the log of a group, which reaches to `mark` afterwards.
@@ -82,12 +85,9 @@ impl LogWriter {
     pub fn without_thread(disk: Arc<dyn Disk>, watermark: Watermark) -> (LogWriter, WriterLoop) {
         let (sender, jobs) = mpsc::channel(QUEUE);
         let sync_time = Arc::<SyncTime>::default();
-        let waits_for_slow_disk = Arc::<AtomicBool>::default();
         let busy_since = Arc::new(Mutex::new(None));
         let rounds = WriterLoop {
             busy_since: busy_since.clone(),
-            slow_rounds: 0,
-            waits_for_slow_disk: waits_for_slow_disk.clone(),
             sync_time: sync_time.clone(),
             disk,
             watermark,
@@ -96,7 +96,7 @@ impl LogWriter {
             seconds: metrics::histogram!(ROUND_SECONDS),
             jobs_per_sync: metrics::histogram!(JOBS_PER_SYNC),
         };
-        (LogWriter { jobs: sender, busy_since, sync_time, waits_for_slow_disk }, rounds)
+        (LogWriter { jobs: sender, busy_since, sync_time }, rounds)
     }
 
     /// Returns when the writes are on the disk.
@@ -119,9 +119,9 @@ impl LogWriter {
         self.sync_time.now()
     }
 
-    /// Returns whether a write is in progress on a disk whose last writes were all slow.
-    pub fn waits_for_slow_disk(&self) -> bool {
-        self.waits_for_slow_disk.load(Ordering::Relaxed)
+    /// Returns the shortest of the last syncs, which a single stall does not change.
+    pub fn usual_sync_time(&self) -> Duration {
+        self.sync_time.usual()
     }
 
     /// Returns how long the round in progress has taken; `None` while the thread waits for a job.
@@ -143,8 +143,6 @@ pub struct WriterLoop {
     /// A write failed, so the content of the disk is unknown and every later write fails.
     broken: bool,
     sync_time: Arc<SyncTime>,
-    slow_rounds: u32,
-    waits_for_slow_disk: Arc<AtomicBool>,
     seconds: metrics::Histogram,
     jobs_per_sync: metrics::Histogram,
 }
@@ -174,17 +172,21 @@ impl WriterLoop {
     #[cfg(test)]
     pub async fn run_simulated(mut self, sync: impl Fn() -> Duration) {
         while let Some(first) = self.jobs.recv().await {
-            let took = sync();
-            tokio::time::sleep(took).await;
-            if self.run_round(Some(first)).is_break() {
+            let round = self.begin_round(Some(first));
+            tokio::time::sleep(sync()).await;
+            if self.finish_round(round).is_break() {
                 return;
             }
-            self.sync_time.note(took);
         }
     }
 
     /// Writes `first` and all jobs that wait. Breaks after `Job::Stop`.
     pub fn run_round(&mut self, first: Option<Job>) -> ControlFlow<()> {
+        let round = self.begin_round(first);
+        self.finish_round(round)
+    }
+
+    fn begin_round(&mut self, first: Option<Job>) -> Round {
         let mut round = Round::default();
         let mut next = first.or_else(|| self.jobs.try_recv().ok());
         while let Some(job) = next {
@@ -192,8 +194,12 @@ impl WriterLoop {
             let has_room = round.bytes < ROUND_BYTES && !round.stop;
             next = if has_room { self.jobs.try_recv().ok() } else { None };
         }
-        let stop = round.stop;
         *self.busy_since.lock() = Some(Instant::now());
+        round
+    }
+
+    fn finish_round(&mut self, round: Round) -> ControlFlow<()> {
+        let stop = round.stop;
         self.perform(round);
         if !self.broken
             && let Err(error) = self.watermark.note(stop)
@@ -206,16 +212,17 @@ impl WriterLoop {
     }
 
     fn perform(&mut self, round: Round) {
-        let started = Instant::now();
-        self.begin_write();
+        let has_sync = !round.writes.is_empty();
         let result = self.write(round.writes, &round.marks);
         if result.is_ok() {
             debug_assert!(!self.broken, "no write is acknowledged after a failed write");
             debug_assert!(self.watermark.has(&round.marks), "the watermark has each acknowledged write");
         }
-        let took = started.elapsed();
-        self.sync_time.note(took);
-        self.end_write(took);
+        let took = self.busy_since.lock().map_or(Duration::ZERO, |since| since.elapsed());
+        // A round that only purges would make a slow disk look fast.
+        if has_sync {
+            self.sync_time.note(took);
+        }
         self.seconds.record(took);
         self.jobs_per_sync.record(round.done.len() as f64);
         for done in round.done {
@@ -231,15 +238,6 @@ impl WriterLoop {
             error!(%error, "Cannot write or shorten the log; this node takes no further part");
             self.broken = true;
         }
-    }
-
-    fn begin_write(&self) {
-        self.waits_for_slow_disk.store(self.slow_rounds >= SLOW_ROUNDS, Ordering::Relaxed);
-    }
-
-    fn end_write(&mut self, took: Duration) {
-        self.waits_for_slow_disk.store(false, Ordering::Relaxed);
-        self.slow_rounds = if took >= SLOW_ROUND { self.slow_rounds.saturating_add(1) } else { 0 };
     }
 
     fn write(&mut self, writes: Vec<Write>, marks: &[(GroupId, Mark)]) -> io::Result<()> {
@@ -273,13 +271,21 @@ impl Round {
 impl SyncTime {
     fn note(&self, took: Duration) {
         let took = took.as_micros() as u64;
-        let before = self.0.load(Ordering::Relaxed);
-        // Only the writer thread calls this.
-        self.0.store(took.max(before - before / 8), Ordering::Relaxed);
+        let before = self.peak.load(Ordering::Relaxed);
+        self.peak.store(took.max(before - before / 8), Ordering::Relaxed);
+        let mut newer = took;
+        for sync in &self.recent {
+            newer = sync.swap(newer, Ordering::Relaxed);
+        }
     }
 
     fn now(&self) -> Duration {
-        Duration::from_micros(self.0.load(Ordering::Relaxed))
+        Duration::from_micros(self.peak.load(Ordering::Relaxed))
+    }
+
+    fn usual(&self) -> Duration {
+        let shortest = self.recent.iter().map(|sync| sync.load(Ordering::Relaxed)).min();
+        Duration::from_micros(shortest.unwrap_or(0))
     }
 }
 
@@ -322,20 +328,15 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_is_slow_during_a_write_that_follows_three_slow_writes() {
-        let folder = tempfile::tempdir().unwrap();
-        let watermark = Watermark::open(folder.path()).unwrap();
-        let (writer, mut rounds) = LogWriter::without_thread(CrashDisk::new(Fault::None), watermark);
+    fn the_usual_sync_time_is_long_only_after_three_slow_syncs() {
+        let sync_time = SyncTime::default();
 
-        let was_slow = [1_000, 1, 600, 600, 600, 600, 1, 600].map(|took| {
-            rounds.begin_write();
-            let is_slow = writer.waits_for_slow_disk();
-            rounds.end_write(Duration::from_millis(took));
-            assert!(!writer.waits_for_slow_disk(), "an idle leader sends heartbeats");
-            is_slow
+        let usual = [1, 1_000, 1, 600, 500, 700, 1].map(|took| {
+            sync_time.note(Duration::from_millis(took));
+            sync_time.usual().as_millis()
         });
 
-        assert_eq!(was_slow, [false, false, false, false, false, true, true, false]);
+        assert_eq!(usual, [0, 0, 1, 1, 1, 500, 1]);
     }
 
     #[test]

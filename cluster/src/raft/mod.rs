@@ -5,6 +5,7 @@
 //! | file | job |
 //! |---|---|
 //! | **The stored log** | |
+//! | `executor` | the runtime of openraft |
 //! | `wire` | openraft's values as messages |
 //! | `disk`, `record`, `batch` | what the logs require of their storage, and the stored forms of a record and of a write |
 //! | `segments`, `log_files` | the storage on files |
@@ -24,6 +25,7 @@
 //! | `detached` | how a call of another node ends although that node gave up |
 //! | `group` | `RaftGroup`: openraft with its log, its state machine and its links |
 //! | **The jobs of a group** | |
+//! | `duties` | which members make progress |
 //! | `replication` | which replicas are current |
 //! | `heartbeats` | one message to each node for all groups |
 //! | `elections`, `leader_transfer`, `voters` | who leads and who votes |
@@ -39,8 +41,10 @@ mod batch;
 pub mod commit_notification;
 mod detached;
 pub mod disk;
+mod duties;
 pub mod elections;
 mod erasure;
+mod executor;
 pub mod follower_delay;
 pub mod group;
 pub mod group_log;
@@ -87,7 +91,7 @@ openraft::declare_raft_types!(
         Node = EmptyNode,
         Entry = openraft::Entry<TypeConfig>,
         SnapshotData = SnapshotData,
-        AsyncRuntime = openraft::TokioRuntime,
+        AsyncRuntime = executor::Executor,
 );
 
 pub type Raft = openraft::Raft<TypeConfig>;

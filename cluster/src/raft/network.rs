@@ -1,6 +1,7 @@
 //! openraft's calls to other nodes over gRPC. The appends of all groups share a stream (see `calls`).
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use openraft::error::{
@@ -29,10 +30,9 @@ use super::follower_delay::FollowerDelay;
 use super::group_log::GroupLog;
 use super::standby_feed::StandbyFeed;
 use super::wire::{self, Malformed};
-use super::{LogId, NO_CANDIDATE, TypeConfig, Vote, last_of, success_upto};
+use super::{LogId, NO_CANDIDATE, TypeConfig, Vote, executor, last_of, success_upto};
 use crate::calls::{Call, Calls};
 use crate::clocks::SharedClock;
-use crate::config::FAR_WAIT;
 use crate::leadership::followers::FollowerAnswer;
 use crate::leadership::leader_state::LeaderState;
 use crate::leadership::raft_role::LeaderId;
@@ -69,8 +69,8 @@ pub struct Network {
     pub follower_delay: Arc<FollowerDelay>,
     /// Notified when a member lacks records that it has acknowledged; see `older_disk`.
     pub reversion: Arc<Notify>,
-    /// See `RaftTimings::append_wait`.
-    pub append_wait: Duration,
+    /// This leader resigns: it accepts no proposals and sends no appends. See `duties`.
+    pub resigning: Arc<AtomicBool>,
 }
 
 /// The connection of one group to one other node.
@@ -152,6 +152,10 @@ impl RaftNetwork<TypeConfig> for GroupLink {
         mut rpc: AppendEntriesRequest<TypeConfig>,
         _option: RPCOption,
     ) -> Result<AppendEntriesResponse<u64>, RpcError> {
+        // Each append would postpone the election, and a slow leader needs seconds for the entries in its queue.
+        if self.network.resigning.load(Ordering::Relaxed) {
+            return Err(RPCError::Unreachable(Unreachable::new(&NotTaken::Resigned)));
+        }
         if !self.is_to_standby() {
             return self.append_to_follower(rpc).await;
         }
@@ -178,7 +182,7 @@ impl RaftNetwork<TypeConfig> for GroupLink {
     async fn vote(
         &mut self,
         rpc: VoteRequest<u64>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<u64>, RpcError> {
         let message = v1::VoteRequest {
             to: Some(self.to),
@@ -186,7 +190,7 @@ impl RaftNetwork<TypeConfig> for GroupLink {
             last: rpc.last_log_id.as_ref().map(wire::log_id),
         };
         let mut client = self.peer()?.log();
-        let reply = client.vote(within(message, option.hard_ttl())).await;
+        let reply = client.vote(within(message, executor::MIN_TIMEOUT)).await;
         let reply = reply.map_err(|status| self.failed(status))?;
         let reply = reply.into_inner();
         self.answer_received();
@@ -355,15 +359,7 @@ impl GroupLink {
             return Ok(AppendEntriesResponse::Success);
         }
         let last_took = self.network.follower_delay.take_answer_time(target);
-        let reply = self.network.appends.call(target, message);
-        // The other node is at another site if either end is a standby: during a switchover a standby leads the managers of
-        // the other site. The usual time-out would end each of these appends too early.
-        let may_be_far =
-            self.is_to_standby() || self.network.peers.local.is_standby(self.network.header.node);
-        let wait = if may_be_far { 2 * FAR_WAIT } else { self.network.append_wait };
-        let reply = tokio::time::timeout(wait, reply)
-            .await
-            .map_err(|late| RPCError::Network(NetworkError::new(&late)))?;
+        let reply = self.network.appends.call(target, message).await;
         let reply = reply.map_err(|status| self.failed(status))?;
         self.feed.resume_after(reply.resume_after);
         if reply.outcome() == AppendOutcome::NoGroup {
@@ -468,6 +464,9 @@ impl GroupLink {
 impl Call for v1::AppendRequest {
     type Reply = v1::AppendReply;
     const NAME: &'static str = "appends";
+    /// An append waits for the follower's disk. If it were given up and repeated sooner, a slow follower would store one record with each
+    /// sync, and never catch up.
+    const MAX_WAIT: Duration = Duration::from_secs(3);
 
     fn numbered(self, call: u64) -> v1::AppendRequest {
         v1::AppendRequest { call, ..self }
@@ -497,6 +496,8 @@ enum NotTaken {
     Gap,
     #[error("the node lacks records that it has acknowledged")]
     Reverted,
+    #[error("this leader resigns")]
+    Resigned,
 }
 
 /// Sends the snapshot file piece by piece, as fast as the peer reads.

@@ -101,6 +101,14 @@ async fn a_leader_grants_a_vote_a_lease_after_its_election_although_its_follower
     assert_eq!(node.raft.server_metrics().borrow().state, ServerState::Follower);
 }
 
+/// For `executor`.
+#[tokio::test(start_paused = true)]
+async fn a_vote_that_takes_longer_than_a_lease_elects_the_candidate() {
+    let node = TestedNode::elected_after(4 * RaftTimings::default().lease).await;
+
+    assert_eq!(node.raft.server_metrics().borrow().state, ServerState::Leader);
+}
+
 /// For the appends to a standby.
 #[tokio::test(start_paused = true)]
 async fn a_configuration_that_validate_refuses_lets_an_append_take_longer_than_a_lease() {
@@ -188,18 +196,26 @@ struct SentAppend {
     reply: oneshot::Sender<AppendEntriesResponse<u64>>,
 }
 
-struct PlayedNetwork(mpsc::UnboundedSender<SentAppend>);
+struct PlayedNetwork {
+    appends: mpsc::UnboundedSender<SentAppend>,
+    vote_time: Duration,
+}
 
 /// Grants every vote, and passes the appends to the test.
 struct PlayedLink {
     target: u64,
     linked_at: Instant,
+    vote_time: Duration,
     appends: mpsc::UnboundedSender<SentAppend>,
 }
 
 impl TestedNode {
     /// Returns the idle leader of two voters.
     async fn leader() -> TestedNode {
+        TestedNode::elected_after(Duration::ZERO).await
+    }
+
+    async fn elected_after(vote_time: Duration) -> TestedNode {
         let (guard, _, applier) = LogBuilder::over(CrashDisk::new(Fault::None)).build().await.unwrap();
         let folder = tempfile::tempdir().unwrap();
         let disk = CrashDisk::new(Fault::None);
@@ -210,9 +226,12 @@ impl TestedNode {
         let progress = applier.progress();
         let (sender, appends) = mpsc::unbounded_channel();
         let config = Arc::new(config(GROUP, &RaftTimings::default()).unwrap());
-        let raft = Raft::new(ME, config, PlayedNetwork(sender), log.clone(), applier).await.unwrap();
+        let raft = Raft::new(ME, config, PlayedNetwork { appends: sender, vote_time }, log.clone(), applier)
+            .await
+            .unwrap();
         raft.initialize(BTreeSet::from([ME, VOTER])).await.unwrap();
         let mut node = TestedNode { raft, log, progress, appends, _folders: (folder, guard) };
+        sleep(vote_time).await;
         node.answer_voter().await;
         assert_eq!(node.progress.applied(), 1);
         node
@@ -302,7 +321,12 @@ impl RaftNetworkFactory<TypeConfig> for PlayedNetwork {
     type Network = PlayedLink;
 
     async fn new_client(&mut self, target: u64, _node: &EmptyNode) -> PlayedLink {
-        PlayedLink { target, linked_at: Instant::now(), appends: self.0.clone() }
+        PlayedLink {
+            target,
+            linked_at: Instant::now(),
+            vote_time: self.vote_time,
+            appends: self.appends.clone(),
+        }
     }
 }
 
@@ -323,6 +347,7 @@ impl RaftNetwork<TypeConfig> for PlayedLink {
         request: VoteRequest<u64>,
         _option: RPCOption,
     ) -> Result<VoteResponse<u64>, RpcError> {
+        sleep(self.vote_time).await;
         Ok(VoteResponse { vote: request.vote, vote_granted: true, last_log_id: None })
     }
 

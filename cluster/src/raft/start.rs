@@ -61,7 +61,8 @@ pub(super) fn config(group: GroupId, timings: &RaftTimings) -> Result<openraft::
         enable_elect: false,
         enable_heartbeat: false,
         // Without openraft's own elections, two effects are left. For the larger time after a leader's last append a
-        // voter refuses every candidate, which leases rely on. The smaller one is the time-out of a vote request.
+        // voter refuses every candidate, which leases rely on. The smaller one is the time-out of a vote request, which
+        // `executor` extends.
         election_timeout_min: millis(timings.lease).saturating_sub(1),
         election_timeout_max: millis(timings.lease),
         install_snapshot_timeout: SNAPSHOT_WAIT,

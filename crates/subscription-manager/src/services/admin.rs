@@ -215,6 +215,7 @@ impl Admin for AdminService {
             .iter()
             .map(|(node, member)| codec::member(*node, member, topology.standby.contains(node)));
         let diverged = api.demux.diverged(&topology.members).into_iter();
+        let progress = api.members.progress();
         Ok(Response::new(NodeStatus {
             node: api.system.node().0,
             name: api.name.clone(),
@@ -244,6 +245,9 @@ impl Admin for AdminService {
             agreed_founder: api.members.agreed_founder().map_or(0, |founder| founder.0),
             backs_up_record: self.link.api()?.history.as_ref().is_some_and(|reader| !reader.has_gaps()),
             diverged: diverged.map(|[one, other]| Diverged { one: one.0, other: other.0 }).collect(),
+            sync_micros: progress.sync.as_micros() as u64,
+            cannot_reach: progress.cannot_reach.iter().map(|node| node.0).collect(),
+            without_progress: progress.without_progress.iter().map(|node| node.0).collect(),
         }))
     }
 

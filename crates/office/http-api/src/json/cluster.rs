@@ -386,6 +386,9 @@ impl From<v1::NodeStatus> for NodeStatus {
             backs_up_record: _,
             agreed_founder: _,
             issuers: _,
+            sync_micros: _,
+            cannot_reach: _,
+            without_progress: _,
             refuses_requests,
             observed,
         } = status;

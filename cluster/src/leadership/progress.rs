@@ -1,0 +1,423 @@
+//! The rule of progress: a member that is lastingly behind a majority of the others loses its duty as a dead member does. It gets the duty
+//! back when it has kept up for a hold-down, which doubles each time.
+//!
+//! | member | is behind when | then |
+//! |---|---|---|
+//! | a follower | it lacks records or answers that a majority had two ticks ago, or its proposals do not reach the leader | the leader grants it no lease, and reports it as silent |
+//! | the leader | a majority without it would commit much faster (`speeds`) | it resigns: it sends nothing, so the followers elect another leader |
+//!
+//! Each measure compares a member with a majority, so no duty moves when all are slow. Both consequences are silences, which the rules of
+//! `lease` make safe, and which a manager of 0.4.0 understands.
+//!
+//! Times are counted in ticks of the heartbeat. A leader that is short of CPU time has fewer ticks, and so is more patient. This type reads
+//! no clock; the caller passes the time.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use placement::NodeId;
+use tokio::time::Instant;
+
+use crate::leadership::raft_role::{LeaderId, RaftRole, Voters};
+use crate::leadership::speeds::SpeedTable;
+use crate::planted::Planted;
+
+/// A follower that is further behind has hardly any lease: a lease lasts 4.5 ticks, and a grant may be two ticks old.
+const MAX_TICKS_BEHIND: usize = 2;
+/// At this lateness a member loses its duty: after 12 late ticks in a row, so that a stall of 1 s moves nothing, or after 60 slow ticks.
+const MAX_LATENESS: u32 = 60;
+const LATE_TICK: u32 = 5;
+/// Two late ticks are made up by one timely tick. An owner that has a lease for a third of the time still serves.
+const TIMELY_TICK: u32 = 2 * LATE_TICK;
+/// The hold-down runs while the lateness is below this.
+const CALM_LATENESS: u32 = 3 * LATE_TICK;
+/// A new leader does not know the hold-downs of the former leader, and would give subscriptions back before it has found a member late. So
+/// a follower whose probes show it as much slower begins with this lateness.
+const SUSPECTED_LATENESS: u32 = 10 * LATE_TICK;
+/// In ticks. The longest hold-down ends well within the 30 s after which the status must be well again.
+const MIN_HOLD_DOWN: u32 = 20;
+const MAX_HOLD_DOWN: u32 = 160;
+/// After this many calm ticks the next hold-down is the shortest again.
+const FORGOTTEN_AFTER: u32 = 6_000;
+/// A change of the leader interrupts the whole group, so a member leads again only after this many of its hold-downs.
+const HOLD_DOWNS_TO_LEAD: u32 = 4;
+/// A leader resigns for this many ticks. If no other leader is elected, it serves again, and repeats the attempt at the longer interval.
+const RESIGNATION: u32 = 30;
+const RESIGNATION_EVERY: u32 = 300;
+/// A commit time is much slower than another if it exceeds that multiple by this margin.
+const SLOWER_FACTOR: u32 = 4;
+const SLOWER_MARGIN: Duration = Duration::from_millis(150);
+
+/// The progress of the members of one group, at its leader. Call `tick` once in each heartbeat interval.
+#[derive(Debug, Default)]
+pub struct MemberProgress {
+    leader_id: Option<LeaderId>,
+    /// The log at the last ticks, oldest first.
+    samples: VecDeque<LogSample>,
+    leader: Standing,
+    followers: BTreeMap<NodeId, Standing>,
+}
+
+/// What a leader knows at one tick.
+#[derive(Debug)]
+pub struct ProgressSample {
+    pub log: LogSample,
+    pub leader: Pace,
+    pub followers: BTreeMap<NodeId, FollowerSample>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct LogSample {
+    pub at: Instant,
+    pub committed: u64,
+    pub end: u64,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct FollowerSample {
+    /// The index of the last record that it has acknowledged.
+    pub stored: u64,
+    /// When the newest message was sent that it has answered.
+    pub answered: Option<Instant>,
+    /// It has not answered for a lease, and no slow disk explains that.
+    pub is_silent: bool,
+    /// Its probes reach the leader within a lease.
+    pub can_propose: bool,
+    /// Its commit time is much longer than that of this leader.
+    pub is_much_slower: bool,
+}
+
+/// How a member does at one tick.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Pace {
+    Timely,
+    /// It is behind, but so is the majority.
+    Waiting,
+    /// It is down or cut off, and so loses its duty without this rule. A restart must not earn it a hold-down.
+    Silent,
+    /// It delays the service.
+    Slow,
+    /// It stops a part of the service.
+    Late,
+}
+
+#[derive(Debug, Default)]
+struct Standing {
+    lateness: u32,
+    calm_ticks: u32,
+    /// The last hold-down, in ticks; 0 if there was none lately.
+    hold_down: u32,
+    /// The ticks since the member has lost its duty; `None` while it has the duty.
+    lost_for: Option<u32>,
+}
+
+impl MemberProgress {
+    /// Returns the followers whose result of [`Self::is_held_down`] has changed.
+    pub fn tick(&mut self, role: &RaftRole, sample: &ProgressSample) -> Vec<NodeId> {
+        self.followers.retain(|node, _| sample.followers.contains_key(node));
+        self.leader.record(sample.leader);
+        if self.samples.is_empty() {
+            for (node, follower) in &sample.followers {
+                let lateness = if follower.is_much_slower { SUSPECTED_LATENESS } else { 0 };
+                self.followers.entry(*node).or_default().lateness = lateness;
+            }
+        }
+        self.samples.push_back(sample.log);
+        if self.samples.len() <= MAX_TICKS_BEHIND {
+            return Vec::new();
+        }
+        let Some(earlier) = self.samples.pop_front() else { return Vec::new() };
+        let mut changed = Vec::new();
+        for (node, follower) in &sample.followers {
+            let standing = self.followers.entry(*node).or_default();
+            let was_held_down = standing.lost_for.is_some();
+            standing.record(follower_pace(follower, earlier, sample, &role.voters));
+            if standing.lost_for.is_some() != was_held_down {
+                changed.push(*node);
+            }
+        }
+        changed
+    }
+
+    /// Call it at each change of the role. A new leadership judges every member anew, and keeps only the lengths of the hold-downs.
+    pub fn set_role(&mut self, role: &RaftRole) {
+        let leader_id = role.leader_id.filter(|_| role.is_leading());
+        if std::mem::replace(&mut self.leader_id, leader_id) == leader_id {
+            return;
+        }
+        self.samples.clear();
+        self.leader = Standing::default();
+        for standing in self.followers.values_mut() {
+            standing.lost_for = None;
+        }
+    }
+
+    /// Returns whether a follower must get no lease.
+    pub fn is_held_down(&self, node: NodeId) -> bool {
+        self.followers.get(&node).is_some_and(|standing| standing.lost_for.is_some())
+    }
+
+    /// Returns whether a follower has kept up for long enough to get the leadership.
+    pub fn is_trusted(&self, node: NodeId) -> bool {
+        let standing = self.followers.get(&node);
+        standing.is_none_or(|standing| standing.calm_ticks >= HOLD_DOWNS_TO_LEAD * standing.hold_down)
+    }
+
+    /// Returns whether this leader must send nothing and accept no proposals.
+    pub fn resigns(&self) -> bool {
+        let is_due = self.leader.lost_for.is_some_and(|ticks| ticks % RESIGNATION_EVERY < RESIGNATION);
+        is_due && self.leader.lateness > 0 && !Planted::SlowLeaderStays.is_on()
+    }
+}
+
+impl Standing {
+    fn record(&mut self, pace: Pace) {
+        self.lateness = match pace {
+            Pace::Timely => self.lateness.saturating_sub(TIMELY_TICK),
+            Pace::Silent => self.lateness.saturating_sub(1),
+            Pace::Waiting => self.lateness,
+            Pace::Slow => MAX_LATENESS.min(self.lateness + 1),
+            Pace::Late => MAX_LATENESS.min(self.lateness + LATE_TICK),
+        };
+        self.calm_ticks = if self.lateness < CALM_LATENESS { self.calm_ticks.saturating_add(1) } else { 0 };
+        if self.calm_ticks >= FORGOTTEN_AFTER {
+            self.hold_down = 0;
+        }
+        match self.lost_for {
+            Some(_) if self.calm_ticks >= self.hold_down => self.lost_for = None,
+            Some(ticks) => self.lost_for = Some(ticks.wrapping_add(1)),
+            None if self.lateness == MAX_LATENESS => {
+                self.lost_for = Some(0);
+                self.hold_down = (2 * self.hold_down).clamp(MIN_HOLD_DOWN, MAX_HOLD_DOWN);
+            }
+            None => {}
+        }
+    }
+}
+
+/// Compares a leader with the fastest majority without it. If there is no such majority, the leader stays however slow it is.
+pub fn leader_pace(speeds: &SpeedTable, leader: NodeId, voters: &Voters) -> Pace {
+    let own = speeds.commit_time(leader, voters);
+    let Some((own, others)) = own.zip(speeds.commit_time_without(leader, voters)) else {
+        return Pace::Timely;
+    };
+    // Each lease passes the leader's links twice, so slow links stop the NOTIFYs. A slow disk only delays changes, and often recovers.
+    if is_much_slower(speeds.majority_round_trip(leader, voters), others) {
+        Pace::Late
+    } else if is_much_slower(own, others) {
+        Pace::Slow
+    } else {
+        Pace::Timely
+    }
+}
+
+pub fn is_much_slower(time: Duration, other: Duration) -> bool {
+    time > other.saturating_mul(SLOWER_FACTOR).saturating_add(SLOWER_MARGIN)
+}
+
+fn follower_pace(
+    follower: &FollowerSample,
+    earlier: LogSample,
+    sample: &ProgressSample,
+    voters: &Voters,
+) -> Pace {
+    if follower.is_silent || Planted::LateFollowerStays.is_on() {
+        return Pace::Silent;
+    }
+    let has_answered = follower.answered >= Some(earlier.at);
+    // A silent voter must not excuse the slow link of the other follower: then only the leader has a lease, and must serve alone.
+    let majority_has_answered = voters.have_majority(|voter| {
+        sample.followers.get(&voter).is_none_or(|other| other.is_silent || other.answered >= Some(earlier.at))
+    });
+    let lacks_answers = !has_answered && majority_has_answered;
+    // Slow probes count against the follower only if its other direction is fast, and the leader is not the cause.
+    let lacks_proposals = !follower.can_propose && has_answered && sample.leader != Pace::Late;
+    if follower.stored < earlier.committed || lacks_answers || lacks_proposals {
+        Pace::Late
+    } else if has_answered && follower.stored >= earlier.end {
+        Pace::Timely
+    } else {
+        Pace::Waiting
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::leadership::speeds::{Speed, Speeds};
+
+    const LEADER: NodeId = NodeId(1);
+    const HEALTHY: NodeId = NodeId(2);
+    const TESTED: NodeId = NodeId(3);
+    const TICK: Duration = Duration::from_millis(100);
+
+    #[test]
+    fn a_stall_of_one_second_moves_nothing_and_a_lasting_lag_does() {
+        let mut group = TestedGroup::new();
+        group.run(10, lacks_records);
+        group.run(10, keeps_up);
+        group.run(11, lacks_records);
+        assert!(!group.progress.is_held_down(TESTED));
+
+        group.run(1, lacks_records);
+
+        assert!(group.progress.is_held_down(TESTED));
+        assert!(!group.progress.is_held_down(HEALTHY));
+    }
+
+    #[test]
+    fn the_hold_down_begins_after_the_fault_and_doubles_up_to_its_limit() {
+        let mut group = TestedGroup::new();
+
+        let hold_downs = [(); 5].map(|()| {
+            group.run(1_000, lacks_records);
+            let mut ticks = 0;
+            while group.progress.is_held_down(TESTED) {
+                group.run(1, keeps_up);
+                ticks += 1;
+            }
+            ticks
+        });
+
+        assert_eq!(hold_downs, [24, 44, 84, 164, 164]);
+        assert!(!group.progress.is_trusted(TESTED));
+        group.run(HOLD_DOWNS_TO_LEAD * MAX_HOLD_DOWN, keeps_up);
+        assert!(group.progress.is_trusted(TESTED));
+    }
+
+    #[test]
+    fn a_follower_with_slow_answers_is_held_down_unless_the_other_is_as_slow() {
+        let held_down = |slow: &[NodeId]| {
+            let mut group = TestedGroup::new();
+            group.run(100, |sample| {
+                for (_, follower) in sample.followers.iter_mut().filter(|(node, _)| slow.contains(node)) {
+                    follower.answered = Some(sample.log.at - 3 * TICK);
+                }
+            });
+            group.progress.is_held_down(TESTED)
+        };
+
+        assert!(held_down(&[TESTED]));
+        assert!(!held_down(&[TESTED, HEALTHY]));
+    }
+
+    #[test]
+    fn a_follower_whose_proposals_fail_is_held_down_unless_the_leader_is_the_cause() {
+        let held_down = |leader| {
+            let mut group = TestedGroup::new();
+            group.run(20, |sample| {
+                sample.leader = leader;
+                tested(sample).can_propose = false;
+            });
+            group.progress.is_held_down(TESTED)
+        };
+
+        assert_eq!([Pace::Timely, Pace::Late].map(held_down), [true, false]);
+    }
+
+    #[test]
+    fn a_follower_that_was_down_has_no_hold_down() {
+        let mut group = TestedGroup::new();
+
+        group.run(100, |sample| {
+            lacks_records(sample);
+            tested(sample).is_silent = true;
+        });
+        group.run(10, lacks_records);
+
+        assert!(!group.progress.is_held_down(TESTED));
+    }
+
+    #[test]
+    fn a_new_leader_soon_holds_down_a_follower_that_was_slow_before() {
+        let mut group = TestedGroup::new();
+        group.role.leader_id = Some(LeaderId { term: 2, leader: LEADER });
+        group.role.leading_since = Some(group.log.at);
+        group.progress.set_role(&group.role);
+
+        group.run(4, |sample| {
+            lacks_records(sample);
+            tested(sample).is_much_slower = true;
+        });
+
+        assert!(group.progress.is_held_down(TESTED));
+    }
+
+    #[test]
+    fn a_slow_leader_resigns_after_six_seconds_and_serves_again_if_no_other_is_elected() {
+        let mut group = TestedGroup::new();
+        let mut resigns_after = |ticks| {
+            group.run(ticks, |sample| sample.leader = Pace::Slow);
+            group.progress.resigns()
+        };
+
+        let resigns = [59, 1, RESIGNATION, RESIGNATION_EVERY - RESIGNATION].map(&mut resigns_after);
+
+        assert_eq!(resigns, [false, true, false, true]);
+    }
+
+    #[test]
+    fn a_leader_is_slow_only_beside_a_much_faster_majority() {
+        let pace = |syncs: [u64; 3]| {
+            let (mut speeds, now) = (Speeds::default(), Instant::now());
+            let [own, healthy, tested] = syncs.map(Duration::from_millis);
+            speeds.due_probes(&[HEALTHY, TESTED].into(), now);
+            for (node, sync) in [(HEALTHY, healthy), (TESTED, tested)] {
+                speeds.probe_answered(node, Some(Speed { sync, round_trips: BTreeMap::new() }), now);
+            }
+            leader_pace(&speeds.table(LEADER, own, now), LEADER, &voters())
+        };
+
+        assert_eq!(pace([300, 2, 2]), Pace::Slow);
+        assert_eq!([[100, 2, 2], [500, 500, 500], [300, 2, 300]].map(pace), [Pace::Timely; 3]);
+    }
+
+    /// A group that commits a record at each tick.
+    struct TestedGroup {
+        progress: MemberProgress,
+        role: RaftRole,
+        log: LogSample,
+    }
+
+    impl TestedGroup {
+        fn new() -> TestedGroup {
+            let role = RaftRole { voters: voters(), ..RaftRole::default() };
+            let log = LogSample { at: Instant::now() + 10 * TICK, committed: 10, end: 10 };
+            let mut group = TestedGroup { progress: MemberProgress::default(), role, log };
+            group.run(10, keeps_up);
+            group
+        }
+
+        fn run(&mut self, ticks: u32, fault: impl Fn(&mut ProgressSample)) {
+            for _ in 0..ticks {
+                let LogSample { at, end, .. } = self.log;
+                self.log = LogSample { at: at + TICK, committed: end + 1, end: end + 1 };
+                let follower = FollowerSample {
+                    stored: end,
+                    answered: Some(at),
+                    is_silent: false,
+                    can_propose: true,
+                    is_much_slower: false,
+                };
+                let followers = [(HEALTHY, follower), (TESTED, follower)].into();
+                let mut sample = ProgressSample { log: self.log, leader: Pace::Timely, followers };
+                fault(&mut sample);
+                self.progress.tick(&self.role, &sample);
+            }
+        }
+    }
+
+    fn keeps_up(_: &mut ProgressSample) {}
+
+    fn lacks_records(sample: &mut ProgressSample) {
+        tested(sample).stored -= 2;
+    }
+
+    fn tested(sample: &mut ProgressSample) -> &mut FollowerSample {
+        sample.followers.get_mut(&TESTED).unwrap()
+    }
+
+    fn voters() -> Voters {
+        Voters::new(vec![[LEADER, HEALTHY, TESTED].into()])
+    }
+}
