@@ -77,6 +77,8 @@ struct MachineState {
     disk: Arc<CrashDisk>,
     /// The longest sync in milliseconds, and until when the disk is so slow.
     slow_disk: (u64, u64),
+    /// Added to each sync, in milliseconds.
+    throttle: u64,
     /// No first snapshot of a new group is written before this time.
     first_snapshots_from: u64,
     /// No sync ends before this time.
@@ -127,6 +129,7 @@ impl Host {
             random: SeededRandom::new(random.below(u64::MAX)),
             disk: CrashDisk::new(Fault::None),
             slow_disk: (0, 0),
+            throttle: 0,
             first_snapshots_from: 0,
             stalled_until: 0,
             began: (Instant::now(), 0),
@@ -267,6 +270,11 @@ impl Host {
 
     pub fn slow_disk(&self, sync: u64, until: u64) {
         self.machine.0.state.lock().slow_disk = (sync, until);
+    }
+
+    /// Adds this time to every sync from now on.
+    pub fn throttle_disk(&self, delay: u64) {
+        self.machine.0.state.lock().throttle = delay;
     }
 
     pub fn stall_disk(&self, until: u64) {
@@ -411,7 +419,9 @@ impl Machine {
     fn sync_time(&self) -> Duration {
         let (now, mut state) = (self.now(), self.0.state.lock());
         let longest = if now < state.slow_disk.1 { state.slow_disk.0 } else { 4 };
-        Duration::from_millis(state.stalled_until.saturating_sub(now) + state.random.below(longest))
+        Duration::from_millis(
+            state.stalled_until.saturating_sub(now) + state.throttle + state.random.below(longest),
+        )
     }
 
     async fn run(

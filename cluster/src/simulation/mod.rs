@@ -13,6 +13,7 @@
 //! those from 2000 on also move them between the hosts, those from 3000 on end with the promotion of a second site, and those from 4000
 //! on play only that, from 4900 on with a founder that fails. In those from 5000 on a host returns in another state, and then a second host fails.
 //! Those from 6000 on interrupt a split before the new group has a snapshot. In those from 7000 on a busy leader delays entries.
+//! In those from 8500 on a host stays half alive.
 //! `RUST_LOG=cluster=info` adds the log of the nodes to the report of a failure.
 //!
 //! tokio draws the order of `select!` and of wake-ups from the system's random numbers and from a counter of the process. So each run has
@@ -31,7 +32,7 @@ use std::process::Command;
 use test_inputs::cases;
 
 pub use self::host::Machine;
-use self::world::{Return, World};
+use self::world::{HalfAlive, Return, World};
 use crate::planted::Planted;
 use crate::random::SeededRandom;
 
@@ -62,6 +63,9 @@ const PLANTS: &[Planted] = &[
     Planted::OlderDiskStaysBehind,
     Planted::ReplicasNeverLag,
     Planted::LagNeverEnds,
+    Planted::LateFollowerStays,
+    Planted::SlowLeaderStays,
+    Planted::LeaseDuringHoldDown,
 ];
 /// A run of a debug build takes some seconds.
 const USUAL_SEEDS: u64 = 5;
@@ -81,6 +85,8 @@ const RETURNS: Range<u64> = 5_000..6_000;
 const BUSY: Range<u64> = 7_000..8_000;
 /// These stall disks and depose a leader while heartbeats flow.
 const HEARTBEATS: Range<u64> = 8_000..9_000;
+/// These, the second half of those, play one [`HalfAlive`] fault each, and then a second host fails.
+const HALF_ALIVE: Range<u64> = 8_500..9_000;
 /// These only switch to the second site and back.
 const SWITCHOVERS_FROM: u64 = 9_000;
 /// Begins the line of a run that has the result.
@@ -176,6 +182,17 @@ fn heartbeats_keep_a_leader_through_a_stall_but_not_without_a_disk_or_after_its_
     let (result, report) = play(HEARTBEATS.start, None);
 
     assert!(result.starts_with("ok"), "{report}");
+}
+
+#[test]
+fn a_half_alive_host_does_no_more_harm_than_a_dead_one() {
+    let usual = [HalfAlive::SlowDisk, HalfAlive::ReceivesOnlySmall];
+    for fault in cases(usual.to_vec(), HalfAlive::ALL.to_vec()) {
+        let seed = fault.seeds().next().expect("each fault has seeds");
+        let (result, report) = play(seed, None);
+
+        assert!(result.starts_with("ok"), "seed {seed}:\n{report}");
+    }
 }
 
 #[test]
@@ -290,6 +307,20 @@ fn a_verdict_that_hides_a_fault_or_outlasts_it_is_found() {
 }
 
 #[test]
+#[ignore = "long: .ci/full planted"]
+fn a_half_alive_host_that_keeps_its_duty_is_found() {
+    assert_found_among(Planted::LateFollowerStays, HalfAlive::SlowDisk.seeds(), "no owner has had a lease");
+    assert_found_among(Planted::SlowLeaderStays, HalfAlive::SlowDisk.seeds(), "keeps leading");
+    assert_found_among(Planted::SlowLeaderStays, HalfAlive::ReceivesOnlySmall.seeds(), "no swap");
+}
+
+#[test]
+#[ignore = "long: .ci/full planted"]
+fn a_takeover_from_a_host_that_still_gets_leases_is_found() {
+    assert_found_among(Planted::LeaseDuringHoldDown, HalfAlive::OpensNoConnections.seeds(), "lease");
+}
+
+#[test]
 #[ignore = "the other tests start it in a process of its own"]
 fn one_run() {
     IS_CLOCK_STOPPED.set(true);
@@ -309,6 +340,8 @@ fn one_run() {
         World::run_switchovers(seed)
     } else if LOST_FOUNDERS.contains(&seed) {
         World::run_lost_founder(seed)
+    } else if HALF_ALIVE.contains(&seed) {
+        World::run_half_alive(seed)
     } else if HEARTBEATS.contains(&seed) {
         World::run_heartbeats(seed)
     } else {

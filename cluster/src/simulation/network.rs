@@ -23,6 +23,8 @@ use crate::random::SeededRandom;
 const RETRANSMISSION: (u64, u64) = (200, 3_200);
 /// The delay from one site to the other.
 const DISTANCE: u64 = 150;
+/// The largest write that passes a link with a wrong MTU. `h2` writes the first 1,024 bytes of a larger frame separately.
+const SMALL: usize = 1_000;
 /// The port of the first host.
 const PORTS: usize = 7_000;
 
@@ -53,10 +55,16 @@ struct Link {
     slow_until: u64,
     /// The delay while it is slow.
     delay: u64,
+    /// A firewall drops the connections that are opened in this direction, also the existing ones.
+    drops_connections: bool,
+    /// A write above `SMALL` does not pass, and blocks the later ones of its connection.
+    drops_large: bool,
 }
 
 struct Pipe {
     direction: Direction,
+    /// The direction in which the connection was opened.
+    opened: Direction,
     reader: mpsc::UnboundedSender<Bytes>,
     /// With their times of arrival. No bytes mean the end of the connection.
     packets: VecDeque<(u64, Bytes)>,
@@ -68,6 +76,7 @@ pub struct Socket {
     network: Network,
     pipe: u64,
     direction: Direction,
+    opened: Direction,
     other: mpsc::UnboundedSender<Bytes>,
     arrived: mpsc::UnboundedReceiver<Bytes>,
     unread: Bytes,
@@ -113,6 +122,14 @@ impl Network {
         (link.delay, link.slow_until) = (delay, until);
     }
 
+    pub fn drop_connections(&self, direction: Direction) {
+        self.0.lock().links.entry(direction).or_default().drops_connections = true;
+    }
+
+    pub fn drop_large_messages(&self, direction: Direction) {
+        self.0.lock().links.entry(direction).or_default().drops_large = true;
+    }
+
     pub fn move_to_second_site(&self, host: usize) {
         self.0.lock().far.insert(host);
     }
@@ -132,9 +149,11 @@ impl Network {
         let State { now, links, pipes, .. } = &mut *self.0.lock();
         *now = to;
         pipes.retain(|_, pipe| {
-            let is_cut = links.get(&pipe.direction).is_some_and(|link| to < link.cut_until);
+            let link = links.get(&pipe.direction).copied().unwrap_or_default();
+            let is_dropped = links.get(&pipe.opened).is_some_and(|link| link.drops_connections);
+            let is_cut = to < link.cut_until || is_dropped;
             while let Some((due, bytes)) = pipe.packets.front_mut().filter(|(due, _)| *due <= to) {
-                if is_cut {
+                if is_cut || (link.drops_large && bytes.len() > SMALL) {
                     *due = to + pipe.pause;
                     pipe.pause = (2 * pipe.pause).min(RETRANSMISSION.1);
                 } else {
@@ -150,10 +169,12 @@ impl Network {
     async fn connect(self, (from, to): Direction) -> io::Result<Socket> {
         let is_cut = || {
             let State { now, links, .. } = &*self.0.lock();
-            [(from, to), (to, from)]
-                .iter()
-                .filter_map(|direction| links.get(direction))
-                .any(|link| *now < link.cut_until)
+            let is_dropped = links.get(&(from, to)).is_some_and(|link| link.drops_connections);
+            is_dropped
+                || [(from, to), (to, from)]
+                    .iter()
+                    .filter_map(|direction| links.get(direction))
+                    .any(|link| *now < link.cut_until)
         };
         while is_cut() {
             tokio::time::sleep(Duration::from_secs(1)).await;
@@ -172,6 +193,7 @@ impl Network {
             network: self.clone(),
             pipe,
             direction,
+            opened: (from, to),
             other,
             arrived,
             unread: Bytes::new(),
@@ -198,6 +220,7 @@ impl Socket {
         let due = state.now + state.delay(self.direction);
         let new = || Pipe {
             direction: self.direction,
+            opened: self.opened,
             reader: self.other.clone(),
             packets: VecDeque::new(),
             pause: RETRANSMISSION.0,

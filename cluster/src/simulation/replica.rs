@@ -18,12 +18,15 @@ use tokio::time::Instant;
 
 use super::history::LeaseKind;
 use super::host::Machine;
+use crate::random::SeededRandom;
 use crate::{CommittedEntry, Group, GroupEvent, GroupEvents, LostGroup, SnapshotChunks};
 
 /// As in a manager: the silence after which an owner is replaced, and the longest silence of its successor.
 pub const SILENT: Duration = Duration::from_millis(750);
-const ALIVE: Duration = Duration::from_millis(300);
+pub const ALIVE: Duration = Duration::from_millis(300);
 const LOOK: Duration = Duration::from_millis(50);
+/// The numbers that follow that of a large swap.
+const PADDING: usize = 192;
 /// The tickets of the leader's own commands begin here; those of clients are their numbers.
 const OWN_TICKETS: u64 = 1 << 32;
 
@@ -71,8 +74,19 @@ impl Replica {
 
     /// Proposes a swap with a new number, and returns that number.
     pub fn swap(&self, urgency: Urgency) -> u64 {
+        self.swap_with_padding(urgency, &[])
+    }
+
+    /// The same with a command that does not fit into one packet, even after compression.
+    pub fn swap_large(&self) -> u64 {
+        let mut random = SeededRandom::new(self.machine.now());
+        let padding = [(); PADDING].map(|()| random.below(u64::MAX));
+        self.swap_with_padding(Urgency::Everywhere, &padding)
+    }
+
+    fn swap_with_padding(&self, urgency: Urgency, padding: &[u64]) -> u64 {
         let number = self.machine.history().invoke(self.group.id(), self.machine.now());
-        if self.group.propose_with(number, encode(&[number]), urgency).is_err() {
+        if self.group.propose_with(number, encode(&[&[number], padding].concat()), urgency).is_err() {
             self.machine.history().fail(number);
         }
         number
@@ -83,8 +97,18 @@ impl Replica {
         self.state.lock().swapped.clone()
     }
 
+    pub fn owner(&self) -> NodeId {
+        NodeId(self.state.lock().owner)
+    }
+
     pub fn is_owner(&self) -> bool {
         self.state.lock().owner == self.group.node().0
+    }
+
+    /// Returns whether this node is the owner and has a lease, so that a manager would send NOTIFYs.
+    pub fn may_act(&self) -> bool {
+        let state = self.state.lock();
+        state.owner == self.group.node().0 && self.group.lease_until(state.applied).is_some()
     }
 
     /// Reports until when this node would act as the owner and as the leader.
@@ -149,7 +173,7 @@ impl Replica {
         assert!(date == 0 || self.machine.is_true_date(date), "entry {} has a wrong date", entry.index);
         state.applied = entry.index;
         for submitted in &entry.commands {
-            match decode(&submitted.command)[..] {
+            match decode_command(&submitted.command)[..] {
                 [number] if !state.swapped.contains(&number) => {
                     if (submitted.origin, submitted.incarnation)
                         == (self.group.node(), self.group.incarnation())
@@ -195,7 +219,7 @@ impl Replica {
 pub fn carry_over(lost: &LostGroup) -> SnapshotChunks {
     let mut state = State { owner: 0, ..State::of(lost.index, &lost.chunks) };
     for submitted in lost.entries.iter().flat_map(|(entry, _)| &entry.commands) {
-        match decode(&submitted.command)[..] {
+        match decode_command(&submitted.command)[..] {
             [number] if !state.swapped.contains(&number) => state.swapped.push(number),
             _ => {}
         }
@@ -205,6 +229,11 @@ pub fn carry_over(lost: &LostGroup) -> SnapshotChunks {
 
 fn encode(numbers: &[u64]) -> Bytes {
     numbers.iter().flat_map(|number| number.to_le_bytes()).collect()
+}
+
+/// Returns the numbers of a command without its padding.
+fn decode_command(bytes: &[u8]) -> Vec<u64> {
+    decode(&bytes[..bytes.len() % (8 * PADDING)])
 }
 
 fn decode(bytes: &[u8]) -> Vec<u64> {

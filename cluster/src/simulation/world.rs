@@ -3,6 +3,7 @@
 mod absence;
 mod busy;
 mod first_snapshots;
+mod half_alive;
 mod heartbeats;
 mod promotion;
 mod returns;
@@ -15,6 +16,7 @@ use std::time::Duration;
 use placement::{Slot, Urgency};
 
 use self::first_snapshots::Interruption;
+pub use self::half_alive::HalfAlive;
 pub use self::returns::Return;
 use self::verdicts::Verdicts;
 use super::history::History;
