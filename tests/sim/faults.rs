@@ -1,6 +1,8 @@
 //! The faults of the service and its network. They are drawn before a run begins, and end within [`World::faults`]. A workload adds
 //! the faults of its phones or its PBX.
 
+use std::ops::Range;
+
 use crate::coverage::Seen;
 use crate::names::DISPATCHERS;
 use crate::network::{Host, Noise};
@@ -32,6 +34,8 @@ pub enum Fault {
 
 /// In ms; longer than the API server waits for a manager, and than a router waits for a replica.
 const LONG_FAULT: u64 = 8_000;
+/// The time after which a leader holds down a follower that lags, in ms.
+const HELD_DOWN_AFTER: u64 = 1_400;
 
 impl World {
     pub fn plan_faults(&mut self) {
@@ -40,6 +44,9 @@ impl World {
         }
         let noise = Fault::Noise(Noise::draw(&mut self.rng));
         self.at(self.faults.start, move |world| world.begin_fault(noise, world.faults.end));
+        if self.options.has_slow_owner {
+            self.plan_slow_owner();
+        }
         for _ in 0..self.rng.between(2, 11) {
             let (from, until) = self.any_span_of_faults();
             for fault in self.draw_faults() {
@@ -90,6 +97,22 @@ impl World {
         let duration =
             if self.rng.percent(60) { self.rng.between(300, 3_000) } else { self.rng.between(3_000, 10_000) };
         (from, (from + duration).min(self.faults.end))
+    }
+
+    /// Lets the records reach a manager late, while its heartbeats pass. It still answers phones and proposes their commands.
+    fn plan_slow_owner(&mut self) {
+        let node = self.any_member();
+        let delay = self.rng.between(300, 900);
+        let Range { start, end } = self.faults;
+        for other in (0..self.managers.len()).filter(|other| *other != node) {
+            let slow = Fault::Slow { from: Host::Manager(other), to: Host::Manager(node), delay };
+            self.at(start, move |world| world.begin_fault(slow, end));
+        }
+        for (at, held_down) in [(end.min(start + HELD_DOWN_AFTER), Some(node)), (end, None)] {
+            self.at(at, move |world| {
+                world.groups.iter_mut().for_each(|group| group.log.held_down = held_down)
+            });
+        }
     }
 
     fn plan_long_fault(&mut self, fault: Fault) {

@@ -113,6 +113,17 @@ fn every_seed_of_the_directory_keeps_the_invariants_while_a_customer_comes_and_g
     }
 }
 
+#[test]
+fn every_seed_keeps_the_invariants_beside_an_owner_that_stays_slow() {
+    let mut seeds = seeds(&std::env::var("SIM_SHAPE").unwrap_or_default());
+    seeds.retain(|seed| Shape::of(*seed).workload == Workload::Presence && Shape::of(*seed).has_faults);
+
+    let runs = run_on_all_cores(&seeds, Options { has_slow_owner: true, ..Options::default() });
+
+    let broken: Vec<_> = runs.keys().filter(|seed| runs[seed].violation.is_some()).collect();
+    assert!(broken.is_empty(), "seeds {broken:?} violate an invariant");
+}
+
 /// In this seed an owner restores a snapshot with a new epoch, and the presentity changes before the scan has ended.
 #[test]
 fn a_notify_directly_after_a_snapshot_has_a_cseq_of_the_new_epoch() {

@@ -83,6 +83,8 @@ pub struct Options {
     pub renumbers: bool,
     /// A tenant comes and goes during that workload.
     pub has_customer: bool,
+    /// A manager stays slow during the faults, and is held down.
+    pub has_slow_owner: bool,
     pub status_mutant: Option<StatusMutant>,
 }
 

@@ -94,6 +94,7 @@ impl World {
         let is_reachable = |one: usize, other: usize| {
             self.network.runs(other)
                 && group.log.is_member(other)
+                && group.log.held_down != Some(other)
                 && self.network.connects_managers(one, other)
         };
         // A manager that lacks the recorded catalogue may own nothing, and gets the catalogue only when its group has a leader.

@@ -46,12 +46,14 @@ impl Log {
         }
         let quorum = self.replicas[leader].quorum_at;
         for other in &reached {
-            self.replicas[leader].last_answer[*other] = now;
-            // A follower gets the previous majority; the one that its answer counts for is not complete.
-            let committed = self.replicas[leader].commit;
-            let grants = &mut self.replicas[*other].grants;
-            grants.push_front((quorum, committed));
-            grants.truncate(GRANTS);
+            if self.held_down != Some(*other) {
+                self.replicas[leader].last_answer[*other] = now;
+                // A follower gets the previous majority; the one that its answer counts for is not complete.
+                let committed = self.replicas[leader].commit;
+                let grants = &mut self.replicas[*other].grants;
+                grants.push_front((quorum, committed));
+                grants.truncate(GRANTS);
+            }
             self.replicate(leader, *other);
         }
         let votes = reached.iter().chain([&leader]).filter(|node| self.votes(**node)).count();

@@ -5,6 +5,7 @@
 //! leader received it) or *lost* (the outcome is unknown; it may still be committed). It may be committed twice, because
 //! it is proposed again after a change of leader. A leader that is cut off keeps its role until it receives a later term;
 //! its entries are not committed, and its lease expires. A node that lags too far receives a snapshot instead of entries.
+//! A follower that is held down answers, but gets no lease, and its leader reports it as silent.
 //!
 //! [`Log::heartbeat`] decides elections without votes, 500 ms to four seconds after a leader last had a majority. Terms,
 //! commitment by a majority and the overwriting of conflicting entries are those of Raft.
@@ -61,6 +62,8 @@ pub struct Log {
     roles: Vec<Role>,
     /// The node that has returned on an older disk, until it has caught up.
     reverted: Option<usize>,
+    /// The node that makes no progress as a follower.
+    pub held_down: Option<usize>,
     rng: Rng,
     pub seen: Coverage,
     outputs: Vec<Output>,
@@ -158,6 +161,7 @@ impl Log {
                 .map(|node| if voters.contains(&node) { Role::Voter } else { Role::Outside })
                 .collect(),
             reverted: None,
+            held_down: None,
             rng,
             seen: Coverage::default(),
             outputs: Vec::new(),
