@@ -14,6 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tracing::{error, info, warn};
 
+use crate::calls::ANSWER_WAIT;
 use crate::config::Declared;
 use crate::control::keeper::TopologyKeeper;
 use crate::control::members::Members;
@@ -218,7 +219,17 @@ pub async fn report_majority(groups: OpenGroups, peers: Peers, members: Members)
                     );
                 }
                 let sync = groups.iter().map(RaftGroup::sync_time).max().unwrap_or_default();
-                if silent.is_empty() {
+                let has_leader = |group: &RaftGroup| {
+                    group.is_led()
+                        || group.leader_state().last_append().is_some_and(|at| at.elapsed() < ANSWER_WAIT)
+                };
+                if groups.iter().all(has_leader) {
+                    warn!(
+                        ?sync,
+                        "This manager follows a leader, but has no lease and refuses requests. Either it does not keep up with the \
+                         others, or the leader has no majority: look at its disk, its load and its links"
+                    )
+                } else if silent.is_empty() {
                     warn!(
                         ?sync,
                         "The managers have no leader, although all answer: nothing can be changed or read here. With syncs of \
