@@ -317,7 +317,11 @@ fn a_half_alive_host_that_keeps_its_duty_is_found() {
 #[test]
 #[ignore = "long: .ci/full planted"]
 fn a_takeover_from_a_host_that_still_gets_leases_is_found() {
-    assert_found_among(Planted::LeaseDuringHoldDown, HalfAlive::OpensNoConnections.seeds(), "lease");
+    assert_found_among(
+        Planted::LeaseDuringHoldDown,
+        HalfAlive::OpensNoConnections.seeds(),
+        "silent has a lease",
+    );
 }
 
 #[test]

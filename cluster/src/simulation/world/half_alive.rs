@@ -195,7 +195,7 @@ impl World {
         }
     }
 
-    /// Checks that the host does not lead, and that the leader would give it nothing to own.
+    /// Checks that the host does not lead, has no lease, and would get nothing to own.
     fn check_duties_are_lost(&mut self, case: Case) -> Result<(), String> {
         if !case.must_lose_duties() || self.is_standby(case.host) {
             return Ok(());
@@ -204,11 +204,15 @@ impl World {
         if leader == case.host {
             return Err("a half-alive host keeps leading".to_owned());
         }
-        let node = self.first_group_at(case.host).ok_or("the half-alive host has ended")?.node();
+        let replica = self.first_group_at(case.host).ok_or("the half-alive host has ended")?;
+        let node = replica.node();
         let group = self.first_group_at(leader).ok_or("the leader has ended")?;
         let leading = self.hosts[leader].enter(|| group.leading()).flatten().ok_or("the leader has ended")?;
         if leading.silences.iter().any(|(member, silence)| *member == node && *silence < ALIVE) {
             return Err("a half-alive host may become the owner".to_owned());
+        }
+        if self.hosts[case.host].enter(|| replica.lease_until(u64::MAX)).flatten().is_some() {
+            return Err("a host that counts as silent has a lease".to_owned());
         }
         Ok(())
     }
