@@ -62,7 +62,7 @@ pub struct MemberProgress {
 #[derive(Debug)]
 pub struct ProgressSample {
     pub log: LogSample,
-    pub leader: Pace,
+    pub leader: MemberPace,
     pub followers: BTreeMap<NodeId, FollowerSample>,
 }
 
@@ -89,7 +89,7 @@ pub struct FollowerSample {
 
 /// How a member does at one tick.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Pace {
+pub enum MemberPace {
     Timely,
     /// It is behind, but so is the majority.
     Waiting,
@@ -171,13 +171,13 @@ impl MemberProgress {
 }
 
 impl Standing {
-    fn record(&mut self, pace: Pace) {
+    fn record(&mut self, pace: MemberPace) {
         self.lateness = match pace {
-            Pace::Timely => self.lateness.saturating_sub(TIMELY_TICK),
-            Pace::Silent => self.lateness.saturating_sub(1),
-            Pace::Waiting => self.lateness,
-            Pace::Slow => MAX_LATENESS.min(self.lateness + 1),
-            Pace::Late => MAX_LATENESS.min(self.lateness + LATE_TICK),
+            MemberPace::Timely => self.lateness.saturating_sub(TIMELY_TICK),
+            MemberPace::Silent => self.lateness.saturating_sub(1),
+            MemberPace::Waiting => self.lateness,
+            MemberPace::Slow => MAX_LATENESS.min(self.lateness + 1),
+            MemberPace::Late => MAX_LATENESS.min(self.lateness + LATE_TICK),
         };
         self.calm_ticks = if self.lateness < CALM_LATENESS { self.calm_ticks.saturating_add(1) } else { 0 };
         if self.calm_ticks >= FORGOTTEN_AFTER {
@@ -196,18 +196,18 @@ impl Standing {
 }
 
 /// Compares a leader with the fastest majority without it. If there is no such majority, the leader stays however slow it is.
-pub fn leader_pace(speeds: &SpeedTable, leader: NodeId, voters: &Voters) -> Pace {
+pub fn leader_pace(speeds: &SpeedTable, leader: NodeId, voters: &Voters) -> MemberPace {
     let own = speeds.commit_time(leader, voters);
     let Some((own, others)) = own.zip(speeds.commit_time_without(leader, voters)) else {
-        return Pace::Timely;
+        return MemberPace::Timely;
     };
     // Each lease passes the leader's links twice, so slow links stop the NOTIFYs. A slow disk only delays changes, and often recovers.
     if is_much_slower(speeds.majority_round_trip(leader, voters), others) {
-        Pace::Late
+        MemberPace::Late
     } else if is_much_slower(own, others) {
-        Pace::Slow
+        MemberPace::Slow
     } else {
-        Pace::Timely
+        MemberPace::Timely
     }
 }
 
@@ -220,9 +220,9 @@ fn follower_pace(
     earlier: LogSample,
     sample: &ProgressSample,
     voters: &Voters,
-) -> Pace {
+) -> MemberPace {
     if follower.is_silent || Planted::LateFollowerStays.is_on() {
-        return Pace::Silent;
+        return MemberPace::Silent;
     }
     let has_answered = follower.answered >= Some(earlier.at);
     // A silent voter must not excuse the slow link of the other follower: then only the leader has a lease, and must serve alone.
@@ -231,13 +231,13 @@ fn follower_pace(
     });
     let lacks_answers = !has_answered && majority_has_answered;
     // Slow probes count against the follower only if its other direction is fast, and the leader is not the cause.
-    let lacks_proposals = !follower.can_propose && has_answered && sample.leader != Pace::Late;
+    let lacks_proposals = !follower.can_propose && has_answered && sample.leader != MemberPace::Late;
     if follower.stored < earlier.committed || lacks_answers || lacks_proposals {
-        Pace::Late
+        MemberPace::Late
     } else if has_answered && follower.stored >= earlier.end {
-        Pace::Timely
+        MemberPace::Timely
     } else {
-        Pace::Waiting
+        MemberPace::Waiting
     }
 }
 
@@ -312,7 +312,7 @@ mod tests {
             group.progress.is_held_down(TESTED)
         };
 
-        assert_eq!([Pace::Timely, Pace::Late].map(held_down), [true, false]);
+        assert_eq!([MemberPace::Timely, MemberPace::Late].map(held_down), [true, false]);
     }
 
     #[test]
@@ -347,7 +347,7 @@ mod tests {
     fn a_slow_leader_resigns_after_six_seconds_and_serves_again_if_no_other_is_elected() {
         let mut group = TestedGroup::new();
         let mut resigns_after = |ticks| {
-            group.run(ticks, |sample| sample.leader = Pace::Slow);
+            group.run(ticks, |sample| sample.leader = MemberPace::Slow);
             group.progress.resigns()
         };
 
@@ -368,8 +368,8 @@ mod tests {
             leader_pace(&speeds.table(LEADER, own, now), LEADER, &voters())
         };
 
-        assert_eq!(pace([300, 2, 2]), Pace::Slow);
-        assert_eq!([[100, 2, 2], [500, 500, 500], [300, 2, 300]].map(pace), [Pace::Timely; 3]);
+        assert_eq!(pace([300, 2, 2]), MemberPace::Slow);
+        assert_eq!([[100, 2, 2], [500, 500, 500], [300, 2, 300]].map(pace), [MemberPace::Timely; 3]);
     }
 
     /// A group that commits a record at each tick.
@@ -400,7 +400,7 @@ mod tests {
                     is_much_slower: false,
                 };
                 let followers = [(HEALTHY, follower), (TESTED, follower)].into();
-                let mut sample = ProgressSample { log: self.log, leader: Pace::Timely, followers };
+                let mut sample = ProgressSample { log: self.log, leader: MemberPace::Timely, followers };
                 fault(&mut sample);
                 self.progress.tick(&self.role, &sample);
             }

@@ -30,7 +30,7 @@ struct Case {
 }
 
 /// What the clients and the watchers of the first group get.
-struct Service {
+struct ServiceWaits {
     /// When the owner last had its lease.
     owner_acted_at: u64,
     /// For each host with clients: when its last swap was acknowledged, and its swaps since then.
@@ -122,7 +122,7 @@ impl World {
             _ if case.host == before.0 => SERVED_AFTER_ELECTION,
             _ => SERVED_WITHIN,
         };
-        let mut service = Service::new(&healthy, self.now);
+        let mut service = ServiceWaits::new(&healthy, self.now);
         let has_slow_leader = case.fault == HalfAlive::SlowDisk && case.host == before.0;
         let replaced_within = if has_slow_leader { SLOW_LEADER_REPLACED_WITHIN } else { REPLACED_WITHIN };
         self.serve_for(replaced_within, &mut service, max_wait)?;
@@ -152,7 +152,7 @@ impl World {
         self.until_all_serve()?;
         self.until_well()?;
         let acknowledged = self.check_data()?;
-        let Service { longest_wait, .. } = service;
+        let ServiceWaits { longest_wait, .. } = service;
         Ok(format!("{case:?}, {role}, longest wait {longest_wait} ms, {acknowledged} swaps acknowledged"))
     }
 
@@ -224,7 +224,7 @@ impl World {
         let mut healthy = self.voting_hosts();
         let voters = healthy.len();
         healthy.retain(|host| ![case.host, second].contains(host));
-        let mut service = Service::new(&healthy, self.now);
+        let mut service = ServiceWaits::new(&healthy, self.now);
         if 2 * healthy.len() > voters && case.fault != HalfAlive::AllDisksSlow {
             self.serve_for(STEADY, &mut service, SERVED_AFTER_ELECTION)
         } else if case.can_be_in_majority() {
@@ -235,7 +235,7 @@ impl World {
     }
 
     /// Lets the clients swap, and checks that neither they nor the watchers of the owner wait longer than `max_wait`.
-    fn serve_for(&mut self, time: u64, service: &mut Service, max_wait: u64) -> Result<(), String> {
+    fn serve_for(&mut self, time: u64, service: &mut ServiceWaits, max_wait: u64) -> Result<(), String> {
         let end = self.now + time;
         while self.now < end {
             let turn = (self.now / SWAP_EVERY) as usize % service.clients.len();
@@ -285,9 +285,9 @@ impl World {
     }
 }
 
-impl Service {
-    fn new(hosts: &[usize], now: u64) -> Service {
+impl ServiceWaits {
+    fn new(hosts: &[usize], now: u64) -> ServiceWaits {
         let clients = hosts.iter().map(|host| (*host, (now, Vec::new()))).collect();
-        Service { owner_acted_at: now, clients, longest_wait: 0 }
+        ServiceWaits { owner_acted_at: now, clients, longest_wait: 0 }
     }
 }
