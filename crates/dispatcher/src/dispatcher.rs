@@ -120,6 +120,7 @@ impl Dispatcher {
             metrics: Metrics::registered(),
             tracer: Tracer::new(config.traces.clone()),
             leaving: AtomicBool::new(false),
+            has_refused_settings: AtomicBool::new(false),
             started: Instant::now(),
             port_checks: Mutex::default(),
             hep: config.hep.clone().map(crate::hep::Hep::new),

@@ -16,6 +16,7 @@ mod members;
 pub mod metrics;
 pub mod origins;
 mod outbox;
+mod outcomes;
 mod receiver;
 mod reload;
 mod status;

@@ -64,6 +64,8 @@ pub struct Receiver {
     pub(crate) hep: Option<crate::hep::Hep>,
     /// Set when the dispatcher drains; it still serves.
     pub leaving: AtomicBool,
+    /// Set while the last reload was refused.
+    pub has_refused_settings: AtomicBool,
     pub health: Health,
     pub started: tokio::time::Instant,
 }

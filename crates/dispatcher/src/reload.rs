@@ -1,6 +1,7 @@
 //! The settings that change while a dispatcher runs: upstreams, trusted peers, proxies, rates and quotas.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use crate::config::DispatcherConfig;
 use crate::receiver::Receiver;
@@ -18,5 +19,10 @@ impl DispatcherReloader {
         // `tasks::servers` passes it to the proxy, together with the servers of new upstreams.
         self.0.reloaded.send_replace(Arc::new(newer));
         Ok(())
+    }
+
+    /// Records whether the process has refused its changed settings, for the verdict.
+    pub fn set_refused(&self, is_refused: bool) {
+        self.0.has_refused_settings.store(is_refused, Ordering::Relaxed);
     }
 }

@@ -164,6 +164,7 @@ fn start_health(
         processes: api.dispatchers.processes(),
         shortage: shortage.clone(),
         supports: config.node.levels.supports,
+        reloader: parts.reloader.clone(),
     };
     services.open(node, backups.clone(), observer);
 

@@ -70,7 +70,9 @@ impl Reloader {
             let file = triggers.next().await;
             // Certificates and other files are read too, which must not delay requests.
             let reloading = runtime::spawn_blocking(move || {
-                record(file.and_then(|()| self.reload()));
+                let result = file.and_then(|()| self.reload());
+                self.roles.set_refused(result.is_err());
+                record(result);
                 self
             });
             let Ok(reloader) = reloading.await else { return };
@@ -175,6 +177,12 @@ impl ReloadedRoles {
             reloader.apply(&config);
         }
         Ok(())
+    }
+
+    fn set_refused(&self, is_refused: bool) {
+        self.dispatcher.iter().for_each(|dispatcher| dispatcher.set_refused(is_refused));
+        self.managers.iter().for_each(|manager| manager.set_refused(is_refused));
+        self.api.iter().for_each(|api| api.set_refused(is_refused));
     }
 }
 

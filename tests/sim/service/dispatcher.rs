@@ -15,7 +15,7 @@ use proxy::{AddedUpstream, Path, Proxy, ProxyEvent, ProxySettings, ProxyTimings,
 use router::SipRoute;
 use sip::remote::RemoteServer;
 use sip::{Instant, Message, RequestWriter, Transport};
-use verdict::ProcessContact;
+use verdict::{FailedRequests, ProcessContact, RequestOutcomes, RequestServer};
 
 use super::replica::Place;
 use super::topology::TopologyState;
@@ -227,11 +227,25 @@ impl World {
             version: names::VERSION.into(),
             listeners: listeners.present.iter().map(SocketAddr::to_string).collect(),
             absent_listeners: listeners.absent.iter().map(SocketAddr::to_string).collect(),
+            outcomes: Some(self.outcomes(dispatcher)),
             ..ProcessContact::default()
         };
         let manager = &mut self.managers[node];
         manager.processes.record(contact, Duration::from_millis(self.now - manager.started_at));
         manager.pinged_by[dispatcher] = true;
+    }
+
+    /// Returns the failures at the managers. The workloads stop their PBXs without a fault, so those failures are left out.
+    fn outcomes(&self, dispatcher: usize) -> RequestOutcomes {
+        let servers = self.dispatchers[dispatcher].proxy.failures(Instant(self.now)).into_iter();
+        let failures = servers.filter(|failed| failed.upstream.is_none()).map(|failed| FailedRequests {
+            server: RequestServer::Managers,
+            domain: None,
+            requests: failed.total.requests,
+            seconds: failed.total.seconds,
+            is_silent: false,
+        });
+        RequestOutcomes { failures: failures.collect(), is_incomplete: false }
     }
 
     fn handle_manager_message(&mut self, dispatcher: usize, node: usize, message: &Message) {

@@ -125,6 +125,9 @@ impl World {
             voters: log.voters().map(|voter| node_id(voter).0).collect(),
             lags,
             committed: log.applied(node),
+            due_notify: self.managers[node].replicas[&group]
+                .agent
+                .due_notify(self.clocks(Place { node, group }).monotonic),
         }
     }
 

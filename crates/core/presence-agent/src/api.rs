@@ -556,6 +556,8 @@ pub struct AgentCounts {
     pub mailboxes: usize,
     pub owned: usize,
     pub dirty: usize,
+    /// See [`crate::Agent::due_notify`]. Only the reply to [`ApiRequest::Counts`] has it.
+    pub due_notify_ms: u64,
 }
 
 #[cfg(test)]

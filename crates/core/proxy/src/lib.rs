@@ -13,6 +13,7 @@ pub mod branch;
 pub mod contact;
 pub mod deliver;
 mod direct;
+pub mod failures;
 pub mod forward;
 pub mod hop;
 mod incoming;

@@ -15,6 +15,7 @@
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -239,6 +240,12 @@ impl PendingRequests {
 
     pub fn poll_output(&mut self) -> Option<RequestAction> {
         self.outputs.pop_front()
+    }
+
+    /// Returns the pending requests that have arrived within these times. Reads all pending requests.
+    pub fn arrived_within(&self, times: Range<Instant>) -> impl Iterator<Item = &Bytes> {
+        let entries = self.entries.values().filter(move |entry| times.contains(&entry.arrived_at));
+        entries.map(|entry| &entry.request)
     }
 
     pub fn len(&self) -> usize {

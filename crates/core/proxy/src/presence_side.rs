@@ -15,6 +15,7 @@ use sip::{Message, Method, OwnRequests, Secret, Transport};
 
 use crate::branch::Key;
 use crate::deliver::Deliverer;
+use crate::failures::ManagerFailures;
 use crate::forward::Forwarder;
 use crate::hop::Hops;
 use crate::keep_alive::{KeptFlows, UdpFlow};
@@ -43,6 +44,7 @@ pub(crate) struct PresenceSide {
     pub forwarder: Forwarder,
     pub managers: Managers,
     pub pending: PendingRequests,
+    pub failures: ManagerFailures,
     pub restart: Restart,
     pub throttle: Throttle,
     pub oversize: OversizeRequests,
@@ -83,6 +85,7 @@ impl PresenceSide {
             forwarder: Forwarder::new(secret, &settings.trusted_peers),
             managers: Managers::default(),
             pending: PendingRequests::new(limits, timings),
+            failures: ManagerFailures::default(),
             restart: Restart::new(limits.answered),
             throttle: Throttle::new(limits.requests_per_source, limits.refusals_per_source),
             oversize: OversizeRequests::new(settings.oversize_udp, limits.datagram),

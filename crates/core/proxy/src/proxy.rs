@@ -188,6 +188,7 @@ impl Proxy {
     pub fn handle_timeout(&mut self, now: Instant, network: &mut dyn Network) {
         self.offer_pending(now, network);
         self.change_pending(now, network, |pending, managers| pending.handle_timeout(managers, now));
+        self.presence.count_overdue(now);
         full(network, Queue::Answered, self.presence.pending.take_evictions());
         full(network, Queue::RefusedSources, self.presence.throttle.take_evictions());
         self.pbxs.handle_timeout(&mut Context { presence: &mut self.presence, now, network });

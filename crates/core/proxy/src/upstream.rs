@@ -16,6 +16,7 @@ use servers::{ServerList, Targets};
 use sip::{Instant, Message, RequestWriter, Scheme, Transport};
 
 use crate::branch::Key;
+use crate::failures::{RecentFailures, ServerFailures};
 use crate::forward::Forwarder;
 use crate::local_addresses::LocalAddresses;
 use crate::network::ServerAddress;
@@ -38,6 +39,7 @@ pub mod shares;
 pub struct Upstream {
     pub(crate) failover: Failover<Arc<Relayed>>,
     pub(crate) health: UpstreamHealth,
+    pub(crate) failures: RecentFailures,
     /// Whether any server can be reached over TLS.
     pub(crate) has_tls: bool,
     /// Empty for the default upstream.
@@ -88,6 +90,7 @@ impl Upstream {
         Upstream {
             failover: Failover::new(&settings.limits, settings.timings),
             health: UpstreamHealth::new(settings.timings, Instant(0)),
+            failures: RecentFailures::default(),
             has_tls: false,
             domains: Vec::new(),
             served: Vec::new(),
@@ -110,6 +113,20 @@ impl Upstream {
 
     pub(crate) fn is_removed(&self) -> bool {
         matches!(self.standing, Standing::Removed { .. } | Standing::Vacant)
+    }
+
+    /// Returns the recent failures, unless there are none and the upstream answers. `position` is that of this upstream.
+    pub(crate) fn report(&self, position: usize, now: Instant) -> Option<ServerFailures> {
+        let mut total = self.failures.count(now);
+        let is_silent = self.health.silent_since().is_some();
+        if is_silent {
+            total.requests = total.requests.max(self.health.unanswered_requests());
+        }
+        if self.is_removed() || (total.requests == 0 && !is_silent) {
+            return None;
+        }
+        let domains = self.served.iter().map(|domain| (domain.clone(), total)).collect();
+        Some(ServerFailures { upstream: Some(position), is_silent, total, domains })
     }
 
     /// Records that the upstream sends its requests by Path.

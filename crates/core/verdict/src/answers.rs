@@ -73,6 +73,7 @@ fn report(node: &NodeStatus) -> ManagerReport {
         groups: observed.groups.iter().map(|observed| group(node, observed)).collect(),
         processes: Some(dispatchers.chain(api_servers).collect()),
         is_new: observed.is_new,
+        has_refused_settings: observed.has_refused_settings,
         recent_refusals: observed.recent_refusals,
         is_disk_low: observed.is_disk_low,
         shortage: if observed.lacks_disk {
@@ -91,17 +92,16 @@ fn report(node: &NodeStatus) -> ManagerReport {
 }
 
 fn group(node: &NodeStatus, observed: &v1::ObservedGroup) -> GroupReport {
+    let status = node.groups.iter().find(|status| status.group == observed.group);
+    let counts = status.and_then(|status| status.counts);
     GroupReport {
         group: observed.group,
         term: observed.term,
         leaderless_for: observed.leaderless_ms.map(Duration::from_millis),
         voters: observed.voters.clone(),
         lags: observed.lags_ms.iter().map(|(node, lag)| (*node, Duration::from_millis(*lag))).collect(),
-        committed: node
-            .groups
-            .iter()
-            .find(|status| status.group == observed.group)
-            .map_or(0, |status| status.committed),
+        committed: status.map_or(0, |status| status.committed),
+        due_notify: Duration::from_millis(counts.map_or(0, |counts| counts.due_notify_ms)),
     }
 }
 
@@ -131,9 +131,20 @@ fn sighting(role: ProcessRole, process: &v1::ObservedProcess) -> ProcessSighting
         connected_ms,
         listeners,
         absent_listeners,
+        outcomes,
+        has_refused_settings,
     } = process.clone();
     ProcessSighting {
-        contact: ProcessContact { role, name, version, is_leaving, listeners, absent_listeners },
+        contact: ProcessContact {
+            role,
+            name,
+            version,
+            is_leaving,
+            listeners,
+            absent_listeners,
+            outcomes: outcomes.map(Into::into),
+            has_refused_settings,
+        },
         silent_for: Duration::from_millis(silent_ms),
         connected_for: Duration::from_millis(connected_ms),
     }

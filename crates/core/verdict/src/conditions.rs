@@ -17,10 +17,15 @@ pub fn judge(observations: &Observations, verdict: &mut ClusterVerdict) {
         verdict.tolerance.managers = 0;
         verdict.tolerance.zones = 0;
     }
+    let mut dispatchers = verdict.processes.iter().filter(|process| process.is_running_dispatcher());
+    let lacks_outcomes = dispatchers.any(|process| process.contact.outcomes.is_none());
     let findings = &mut verdict.findings;
     for (member, report) in observations.reports() {
         findings.extend(resources(member, report));
-        findings.extend(refusals(member, report));
+        // A dispatcher repeats a refused request at another manager, so only its outcomes show whether phones were affected.
+        if lacks_outcomes {
+            findings.extend(refusals(member, report));
+        }
         findings.extend(report.restriction.map(restricted));
         findings.extend(report.wrong_clocks.iter().map(|(name, ahead)| wrong_clock(name, *ahead)));
         for [one, other] in &report.diverged {
@@ -44,6 +49,7 @@ pub fn judge(observations: &Observations, verdict: &mut ClusterVerdict) {
         ));
     }
     findings.extend(versions(observations, &verdict.processes));
+    findings.extend(refused_settings(observations, &verdict.processes));
     if observations.has_demo_accounts {
         findings.extend(open_demo(&verdict.processes));
     }
@@ -96,6 +102,22 @@ fn refusals(member: &ObservedMember, report: &ManagerReport) -> Option<Finding> 
         member.part(),
         text,
         "If this lasts, look for a limit or for overload in its log.",
+    ))
+}
+
+fn refused_settings(observations: &Observations, processes: &[ProcessSighting]) -> Option<Finding> {
+    let managers = observations.reports().filter(|(_, report)| report.has_refused_settings);
+    let others =
+        processes.iter().filter(|process| process.is_running() && process.contact.has_refused_settings);
+    let names = managers.map(|(member, _)| &*member.name).chain(others.map(|process| &*process.contact.name));
+    let names = words::list(names);
+    if names.is_empty() {
+        return None;
+    }
+    Some(FindingKind::SettingsRefused.at(
+        ServicePart::Cluster,
+        format!("The changed settings were refused by {names}. The former values apply, and the next start may fail."),
+        "The log names the mistake. Correct the file, test it with `vedette check`, and reload.",
     ))
 }
 
@@ -152,8 +174,9 @@ fn failing(FailingWork { area, title, reason }: &FailingWork) -> Finding {
         }
         WorkArea::Certificate => {
             let manager = title.split_once(' ').map_or("", |(_, name)| name);
-            let text =
-                format!("The certificate of manager {manager} has expired, so its new connections fail.");
+            let text = format!(
+                "The certificate of manager {manager} has expired or lacks its address, so its new connections fail."
+            );
             let remedy = "Replace the files of [tls] at all processes before you restart any; they are read within 10 s.";
             return FindingKind::WorkFailing.at(ServicePart::Manager(manager.to_owned()), text, remedy);
         }

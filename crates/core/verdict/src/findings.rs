@@ -50,6 +50,8 @@ pub enum ServicePart {
     /// A public address of the dispatchers.
     Listener(String),
     ApiServer(String),
+    /// `default`, or its number in `dispatcher.upstreams`.
+    Upstream(String),
     /// By its title.
     Work(String),
 }
@@ -96,6 +98,9 @@ kinds! {
     GroupDown "group_down" Outage,
     NoDispatcher "no_dispatcher" Outage,
     AddressUnassigned "address_unassigned" Outage,
+    RequestsFailing "requests_failing" Outage,
+    NotifiesOverdue "notifies_overdue" Outage,
+    UpstreamDown "upstream_down" Outage,
     SecondCluster "second_cluster" Fault,
     Held "held" Fault,
     Diverged "diverged" Fault,
@@ -118,10 +123,13 @@ kinds! {
     Joining "joining" Warning,
     Withdrawn "withdrawn" Warning,
     RecentRefusals "recent_refusals" Warning,
+    UpstreamSilent "upstream_silent" Warning,
+    SettingsRefused "settings_refused" Warning,
     DiskLow "disk_low" Warning,
     TimeJumped "time_jumped" Warning,
     MixedVersions "mixed_versions" Warning,
     UpgradeUnfinished "upgrade_unfinished" Warning,
+    TenantPbxDown "tenant_pbx_down" Warning,
     TenantWorkFailing "tenant_work_failing" Warning,
     FewManagers "few_managers" Warning,
     CriticalZone "critical_zone" Warning,
@@ -185,6 +193,10 @@ impl FindingKind {
         )
     }
 
+    pub(crate) fn is_outage(self) -> bool {
+        self.severity() == FindingSeverity::Outage
+    }
+
     pub(crate) fn at(self, part: ServicePart, text: impl Into<String>, remedy: impl Into<String>) -> Finding {
         Finding { kind: self, part, text: text.into(), remedy: remedy.into() }
     }
@@ -201,6 +213,7 @@ impl ServicePart {
             ServicePart::Dispatcher(_) => ProcessRole::Dispatcher.name(),
             ServicePart::Listener(_) => "listener",
             ServicePart::ApiServer(_) => ProcessRole::ApiServer.name(),
+            ServicePart::Upstream(_) => "upstream",
             ServicePart::Work(_) => "work",
         }
     }
@@ -215,6 +228,7 @@ impl ServicePart {
             | ServicePart::Dispatcher(name)
             | ServicePart::Listener(name)
             | ServicePart::ApiServer(name)
+            | ServicePart::Upstream(name)
             | ServicePart::Work(name) => name.clone(),
         }
     }

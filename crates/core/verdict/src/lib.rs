@@ -9,6 +9,7 @@ mod findings;
 mod groups;
 mod managers;
 mod observations;
+mod outcomes;
 mod processes;
 mod register;
 #[cfg(test)]
@@ -23,6 +24,7 @@ pub use observations::{
     ClusterRestriction, FailingWork, GroupReport, ManagerReport, Observations, ObservedMember,
     ScarceResource, WorkArea,
 };
+pub use outcomes::{FailedRequests, RequestOutcomes, RequestServer};
 pub use register::{ProcessContact, ProcessRegister, ProcessRole, ProcessSighting};
 pub use words::rounded_duration;
 
@@ -38,6 +40,7 @@ pub fn judge(observations: &Observations) -> ClusterVerdict {
     groups::judge(observations, &groups, &mut verdict);
     managers::judge(observations, &groups, &mut verdict);
     processes::judge(observations, &mut verdict);
+    outcomes::judge(observations, &groups, &mut verdict);
     conditions::judge(observations, &mut verdict);
     // Several managers may report the same thing.
     verdict.findings.sort_by(|one, other| (one.kind, &one.part).cmp(&(other.kind, &other.part)));

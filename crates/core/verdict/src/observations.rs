@@ -69,6 +69,8 @@ pub struct ManagerReport {
     /// The names of the managers whose clocks differ from the majority, and by how many milliseconds each clock is ahead.
     pub wrong_clocks: Vec<(String, i64)>,
     pub restriction: Option<ClusterRestriction>,
+    /// The process has refused its changed settings, and runs with the former ones.
+    pub has_refused_settings: bool,
 }
 
 /// One group, as one manager sees it.
@@ -83,6 +85,8 @@ pub struct GroupReport {
     pub lags: BTreeMap<u64, Duration>,
     /// The last committed entry at this manager; 0 if unknown. It is compared only if no leader reports lags.
     pub committed: u64,
+    /// The age of the oldest NOTIFY that is due at this manager and was not sent; zero before version 0.5.0.
+    pub due_notify: Duration,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -112,7 +116,7 @@ pub struct FailingWork {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WorkArea {
     Billing,
-    /// The certificate of a manager has expired. The title is `certificate` and its name.
+    /// The certificate of a manager has expired, or lacks its address. The title is `certificate` and its name.
     Certificate,
     Clock,
     /// A site of the settings has no member. The title is `site` and its name.
@@ -138,6 +142,17 @@ impl Observations {
                     let number = *numbers.entry(address.clone()).or_insert(next);
                     *address = format!("#{number}");
                 }
+            }
+        }
+    }
+
+    /// Removes all that is about single tenants, for a reader who is no operator.
+    pub fn hide_tenants(&mut self) {
+        self.failing_work.retain(|work| work.area != WorkArea::Tenant);
+        for report in self.members.iter_mut().filter_map(|member| member.report.as_mut()) {
+            let processes = report.processes.iter_mut().flatten();
+            for outcomes in processes.filter_map(|process| process.contact.outcomes.as_mut()) {
+                outcomes.failures.retain(|failed| failed.domain.is_none());
             }
         }
     }

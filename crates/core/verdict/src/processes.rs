@@ -12,9 +12,7 @@ const REPORT_SKEW: Duration = Duration::from_secs(2);
 
 pub fn judge(observations: &Observations, verdict: &mut ClusterVerdict) {
     let processes = merged(observations);
-    let is_dispatcher = |process: &&ProcessSighting| process.contact.role == ProcessRole::Dispatcher;
-    let running: Vec<_> =
-        processes.iter().filter(is_dispatcher).filter(|process| process.is_running()).collect();
+    let running: Vec<_> = processes.iter().filter(|process| process.is_running_dispatcher()).collect();
     let is_held =
         |listener: &String| running.iter().any(|process| process.contact.listeners.contains(listener));
 
@@ -82,7 +80,14 @@ fn merged(observations: &Observations) -> Vec<ProcessSighting> {
         let skew = if process.contact.is_leaving { Duration::ZERO } else { REPORT_SKEW };
         (process.contact.role, process.contact.name.clone(), process.silent_for.saturating_add(skew))
     });
-    all.dedup_by(|one, other| is_same(one, other));
+    all.dedup_by(|older, latest| {
+        let is_same = is_same(older, latest);
+        // A manager before version 0.5.0 passes no outcomes on. Without this the findings would come and go during an upgrade.
+        if is_same && latest.contact.outcomes.is_none() && older.is_running() {
+            latest.contact.outcomes = older.contact.outcomes.take();
+        }
+        is_same
+    });
     all.retain(|process| {
         process.is_running() || !(process.contact.is_leaving || process.contact.version.is_empty())
     });

@@ -6,6 +6,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::outcomes::RequestOutcomes;
+
 /// A process without contact for longer is down. Dispatchers and API servers make contact at least once a second.
 pub(crate) const MAX_SILENCE: Duration = Duration::from_secs(5);
 /// A virtual address is at no host while it moves. VRRP needs three missed advertisements for that, by default under 4 s.
@@ -13,6 +15,8 @@ const MAX_ADDRESS_MOVE: Duration = Duration::from_secs(4);
 const FORGET_AFTER: Duration = Duration::from_secs(3_600);
 const MAX_PROCESSES: usize = 1_024;
 const MAX_ANNOUNCEMENT_BYTES: usize = 320;
+/// The last word of an announcement after a refused reload.
+const REFUSED_SETTINGS: &str = "refused-settings";
 
 /// `now` is the time since any fixed moment, on a monotonic clock.
 #[derive(Clone, Debug, Default)]
@@ -33,6 +37,10 @@ pub struct ProcessContact {
     /// The UDP listeners from which a dispatcher can send, and those whose address its host lacks.
     pub listeners: Vec<String>,
     pub absent_listeners: Vec<String>,
+    /// `None` for an API server, and before version 0.5.0.
+    pub outcomes: Option<RequestOutcomes>,
+    /// The process has refused its changed settings, and runs with the former ones.
+    pub has_refused_settings: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -124,9 +132,13 @@ impl ProcessContact {
     pub const HEADER: &str = "vedette-process";
 
     /// Returns the announcement of a process of this build, such as `0.4.0 running 10.0.0.1:7000`.
-    pub fn announcement(name: &str, is_leaving: bool) -> String {
+    pub fn announcement(name: &str, is_leaving: bool, has_refused_settings: bool) -> String {
         let state = if is_leaving { "leaving" } else { "running" };
-        format!("{} {state} {name}", env!("CARGO_PKG_VERSION"))
+        let mut words = vec![env!("CARGO_PKG_VERSION"), state, name];
+        if has_refused_settings {
+            words.push(REFUSED_SETTINGS);
+        }
+        words.join(" ")
     }
 
     pub(crate) fn all_listeners(&self) -> impl Iterator<Item = &String> {
@@ -142,13 +154,25 @@ impl ProcessContact {
         let version = words.next()?.to_owned();
         let is_leaving = words.next()? == "leaving";
         let name = words.next()?.to_owned();
-        Some(ProcessContact { role, name, version, is_leaving, ..ProcessContact::default() })
+        let has_refused_settings = words.any(|word| word == REFUSED_SETTINGS);
+        Some(ProcessContact {
+            role,
+            name,
+            version,
+            is_leaving,
+            has_refused_settings,
+            ..ProcessContact::default()
+        })
     }
 }
 
 impl ProcessSighting {
     pub fn is_running(&self) -> bool {
         self.silent_for <= MAX_SILENCE
+    }
+
+    pub fn is_running_dispatcher(&self) -> bool {
+        self.contact.role == ProcessRole::Dispatcher && self.is_running()
     }
 }
 
@@ -246,8 +270,8 @@ mod tests {
         let version = env!("CARGO_PKG_VERSION").to_owned();
 
         assert_eq!(
-            read(&ProcessContact::announcement("a:1", true)),
-            Some(ProcessContact { version, is_leaving: true, ..contact("a:1") })
+            read(&ProcessContact::announcement("a:1", true, true)),
+            Some(ProcessContact { version, is_leaving: true, has_refused_settings: true, ..contact("a:1") })
         );
         assert_eq!(read("0.4.0 running"), None);
         assert_eq!(read(&"a ".repeat(500)), None);

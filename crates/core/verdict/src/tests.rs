@@ -361,6 +361,90 @@ fn a_wrong_clock_is_named_once_and_no_reason_of_other_work_is_quoted() {
 }
 
 #[test]
+fn requests_that_fail_for_some_seconds_are_an_outage_although_all_parts_work() {
+    let failing = |seconds| with_failure(FailedRequests { seconds, ..failed(RequestServer::Managers, None) });
+
+    let verdict = judge(&failing(3));
+
+    assert_eq!((verdict.served, found(&failing(3))), (PhonesServed::Partly, vec!["requests_failing".into()]));
+    assert!(verdict.findings[0].text.ends_with("Seen by dispatcher d1."));
+    assert_eq!(found(&failing(2)), NONE);
+}
+
+#[test]
+fn the_failures_of_a_dispatcher_end_with_it() {
+    let mut observed = with_failure(failed(RequestServer::Managers, None));
+
+    for node in 1..=3 {
+        dispatcher(&mut observed, node).silent_for = LONG;
+    }
+
+    assert_eq!(found(&observed), ["dispatcher_down d1"]);
+}
+
+#[test]
+fn a_silent_upstream_is_an_outage_once_a_phone_has_needed_it() {
+    let silent = |requests| {
+        let failed = failed(RequestServer::Upstream("default".into()), None);
+        with_failure(FailedRequests { requests, seconds: 0, is_silent: true, ..failed })
+    };
+
+    assert_eq!(found(&silent(0)), ["upstream_silent default"]);
+    assert!(judge(&silent(0)).is_well());
+    assert_eq!(found(&silent(1)), ["upstream_down default"]);
+    assert_eq!(judge(&silent(1)).served, PhonesServed::Partly);
+}
+
+#[test]
+fn the_pbx_of_a_tenant_is_a_warning_that_only_the_operator_gets() {
+    let mut observed = with_failure(failed(RequestServer::Pbx, Some("acme.test")));
+    let verdict = judge(&observed);
+
+    observed.hide_tenants();
+
+    assert_eq!((verdict.served, verdict.is_well()), (PhonesServed::Yes, true));
+    assert!(verdict.findings[0].text.contains("acme.test") && !verdict.findings[0].kind.prevents_upgrade());
+    assert!(!format!("{:?}", judge(&observed)).contains("acme"));
+}
+
+#[test]
+fn an_overdue_notify_is_an_outage_unless_its_manager_is_behind() {
+    let mut observed = cluster("abc", 0);
+    report(&mut observed, 2).groups[1].due_notify = Duration::from_secs(4);
+    assert_eq!(found(&observed), NONE);
+
+    report(&mut observed, 2).groups[1].due_notify = Duration::from_secs(6);
+    assert_eq!(found(&observed), ["notifies_overdue m2"]);
+    assert_eq!(judge(&observed).served, PhonesServed::Partly);
+
+    report(&mut observed, 1).groups[1].lags.insert(2, LONG);
+    assert_eq!(found(&observed), ["replica_behind m2"]);
+}
+
+#[test]
+fn the_refusals_of_a_manager_count_only_beside_a_dispatcher_without_outcomes() {
+    let mut observed = cluster("a", 0);
+    report(&mut observed, 1).recent_refusals = 9;
+    assert_eq!(found(&observed), ["recent_refusals m1", "few_managers"]);
+
+    for process in report(&mut observed, 1).processes.iter_mut().flatten() {
+        process.contact.outcomes = Some(RequestOutcomes::default());
+    }
+
+    assert_eq!(found(&observed), ["few_managers"]);
+}
+
+#[test]
+fn one_finding_names_all_processes_that_have_refused_their_settings() {
+    let mut observed = cluster("abc", 0);
+    report(&mut observed, 2).has_refused_settings = true;
+    dispatcher(&mut observed, 1).contact.has_refused_settings = true;
+
+    assert_eq!(found(&observed), ["settings_refused"]);
+    assert!(judge(&observed).findings[0].text.contains("by d1, m2."));
+}
+
+#[test]
 fn the_manual_lists_every_kind_with_its_severity() {
     let manual = include_str!("../../../../docs/operations.md");
 
@@ -402,6 +486,20 @@ fn cluster(zones: &str, standbys: u64) -> Observations {
         }
     };
     Observations { members: nodes().map(member).collect(), ..Observations::default() }
+}
+
+/// Returns a healthy cluster in which dispatcher d1 reports one failure.
+pub(crate) fn with_failure(failed: FailedRequests) -> Observations {
+    let mut observed = cluster("abc", 0);
+    let outcomes = RequestOutcomes { failures: vec![failed], is_incomplete: false };
+    for node in 1..=3 {
+        dispatcher(&mut observed, node).contact.outcomes = Some(outcomes.clone());
+    }
+    observed
+}
+
+pub(crate) fn failed(server: RequestServer, domain: Option<&str>) -> FailedRequests {
+    FailedRequests { server, domain: domain.map(str::to_owned), requests: 20, seconds: 5, is_silent: false }
 }
 
 fn report(observed: &mut Observations, node: usize) -> &mut ManagerReport {

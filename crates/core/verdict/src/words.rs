@@ -8,6 +8,14 @@ pub fn list<'a>(names: impl Iterator<Item = &'a str>) -> String {
     Vec::from_iter(BTreeSet::from_iter(names)).join(", ")
 }
 
+/// Returns the first names, for example `a, b, c and 7 more`.
+pub fn some<'a>(names: impl Iterator<Item = &'a str>) -> String {
+    const MAX_NAMES: usize = 3;
+    let all = BTreeSet::from_iter(names);
+    let first = list(all.iter().copied().take(MAX_NAMES));
+    if all.len() > MAX_NAMES { format!("{first} and {} more", all.len() - MAX_NAMES) } else { first }
+}
+
 /// Returns, for example, `the system group and groups 1, 2`.
 pub fn groups(groups: &[u32]) -> String {
     let numbers: Vec<_> = groups.iter().filter(|group| **group != 0).map(u32::to_string).collect();

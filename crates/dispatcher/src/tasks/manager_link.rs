@@ -15,10 +15,11 @@ use sip::{Edit, Message, MessageLimits, Method};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info};
-use verdict::ProcessContact;
+use verdict::{ProcessContact, RequestOutcomes};
 
 use crate::link::Link;
 use crate::outbox::Outbox;
+use crate::outcomes;
 use crate::receiver::Receiver;
 
 /// Time for an attempt to connect.
@@ -192,9 +193,13 @@ fn ping_request(link: &Link, manager: SocketAddr, receiver: &Receiver) -> Bytes 
         &receiver.local.udp_listeners(),
     );
     let Ok(message) = Message::parse(ping.clone(), &MessageLimits::default()) else { return ping };
-    let announcement =
-        ProcessContact::announcement(&receiver.local.inner().to_string(), receiver.is_leaving());
-    Edit::new(&message).append(ProcessContact::HEADER, announcement).finish()
+    let name = receiver.local.inner().to_string();
+    let has_refused_settings = receiver.has_refused_settings.load(Ordering::Relaxed);
+    let announcement = ProcessContact::announcement(&name, receiver.is_leaving(), has_refused_settings);
+    Edit::new(&message)
+        .append(ProcessContact::HEADER, announcement)
+        .append(RequestOutcomes::HEADER, outcomes::recent(receiver).header())
+        .finish()
 }
 
 fn is_pong(message: &Message) -> bool {

@@ -35,7 +35,8 @@ impl PbxOutages {
     pub async fn affect(&self, service: &ApiService, domain: &str) -> bool {
         let read = async {
             let rights = v1::ConnectorRights { is_operator: true, ..Default::default() };
-            let request = v1::ListPbxsRequest { rights: Some(rights), domain: String::new() };
+            let request =
+                v1::ListPbxsRequest { rights: Some(rights), domain: String::new(), wants_unvouched: false };
             let domains = match timeout(STATE_TIMEOUT, service.pbxs.with_states(request)).await {
                 Ok(Ok(list)) => down_by_domain(&list.pbxs),
                 _ => DownByDomain::new(),

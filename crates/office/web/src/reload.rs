@@ -15,6 +15,7 @@ struct Reloaded {
     rates: Rates,
     limits: HttpLimits,
     trusted_proxies: Vec<IpNet>,
+    is_refused: bool,
 }
 
 impl ApiReloader {
@@ -27,15 +28,23 @@ impl ApiReloader {
         self.0.send_replace(Reloaded::of(newer));
     }
 
+    /// Records whether the process has refused its changed settings, for the verdict.
+    pub fn set_refused(&self, is_refused: bool) {
+        self.0.send_if_modified(|reloaded| {
+            std::mem::replace(&mut reloaded.is_refused, is_refused) != is_refused
+        });
+    }
+
     /// Passes each change on. Never returns, because `self` has the sender.
     pub(crate) async fn follow(&self, service: &ApiService, proxies: &TrustedProxies) {
         let mut changes = self.0.subscribe();
         changes.mark_changed();
         while changes.changed().await.is_ok() {
-            let Reloaded { rates, limits, trusted_proxies } = changes.borrow_and_update().clone();
+            let Reloaded { rates, limits, trusted_proxies, is_refused } = changes.borrow_and_update().clone();
             service.gate.throttle.set_rates(rates);
             *service.limits.write() = limits;
             *proxies.write() = trusted_proxies.into();
+            service.managers.set_refused_settings(is_refused);
         }
     }
 }
@@ -46,6 +55,7 @@ impl Reloaded {
             rates: config.rates,
             limits: config.limits,
             trusted_proxies: config.trusted_proxies.clone(),
+            is_refused: false,
         }
     }
 }

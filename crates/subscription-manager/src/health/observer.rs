@@ -12,12 +12,14 @@ use verdict::{ProcessContact, ProcessRole, ProcessSighting};
 use crate::groups::api_link::MemberApi;
 use crate::health::vitals::Vitals;
 use crate::links::processes::SeenProcesses;
+use crate::reload::ManagerReloader;
 
 pub struct Observer {
     pub processes: SeenProcesses,
     pub shortage: watch::Receiver<Option<Bound>>,
     /// The highest level that this manager supports.
     pub supports: u32,
+    pub reloader: ManagerReloader,
 }
 
 impl Observer {
@@ -38,6 +40,7 @@ impl Observer {
             dispatchers: dispatchers.into_iter().map(process).collect(),
             api_servers: api_servers.into_iter().map(process).collect(),
             is_new: self.processes.is_new(),
+            has_refused_settings: self.reloader.is_refused(),
             lacks_disk: shortage == Some(Bound::Disk),
             lacks_memory: shortage.is_some_and(|bound| bound != Bound::Disk),
             is_disk_low: vitals.is_disk_low(),
@@ -64,10 +67,29 @@ fn group(replication: GroupReplication) -> ObservedGroup {
 }
 
 fn process(sighting: ProcessSighting) -> ObservedProcess {
-    let ProcessContact { name, version, is_leaving, listeners, absent_listeners, role: _ } = sighting.contact;
+    let ProcessContact {
+        name,
+        version,
+        is_leaving,
+        listeners,
+        absent_listeners,
+        outcomes,
+        has_refused_settings,
+        role: _,
+    } = sighting.contact;
     let silent_ms = milliseconds(sighting.silent_for);
     let connected_ms = milliseconds(sighting.connected_for);
-    ObservedProcess { name, version, is_leaving, silent_ms, connected_ms, listeners, absent_listeners }
+    ObservedProcess {
+        name,
+        version,
+        is_leaving,
+        silent_ms,
+        connected_ms,
+        listeners,
+        absent_listeners,
+        outcomes: outcomes.map(Into::into),
+        has_refused_settings,
+    }
 }
 
 fn milliseconds(time: Duration) -> u64 {

@@ -54,9 +54,7 @@ pub async fn collect(
             }
             all.push(WorkKind::Billing.work("", billing.clone()));
         }
-        if internal_tls.has_expired() {
-            all.push(WorkKind::Certificate.work(&api.name, failing("`tls.cert` has expired".to_owned())));
-        }
+        all.extend(certificate(api, &internal_tls));
         all.extend(catalogue(api));
         // A manager without a majority cannot see whether the work goes on.
         let tenancy = api.catalogue().map(|state| state.tenancy).unwrap_or_default();
@@ -77,6 +75,21 @@ pub async fn collect(
         collected.send_replace(all);
         runtime::tick(INTERVAL).await;
     }
+}
+
+/// Returns an entry if other processes would refuse the certificate of this manager. Open connections go on, so nothing else shows that.
+fn certificate(api: &MemberApi, internal_tls: &tls::InternalTls) -> Option<Work> {
+    let reason = if internal_tls.has_expired() {
+        "`tls.cert` has expired".to_owned()
+    } else {
+        let address = api.topology.borrow().members.get(&api.system.node())?.grpc.clone();
+        let (host, _port) = address.rsplit_once(':')?;
+        if !internal_tls.lacks_host(host) {
+            return None;
+        }
+        format!("`tls.cert` is not valid for {host}")
+    };
+    Some(WorkKind::Certificate.work(&api.name, failing(reason)))
 }
 
 /// Returns nothing while the catalogue is complete and has a majority, and during the start of this manager.

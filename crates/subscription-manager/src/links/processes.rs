@@ -10,7 +10,7 @@ use sip::Message;
 use sip::control::UdpListeners;
 use tokio::time::Instant;
 use tonic::metadata::MetadataMap;
-use verdict::{ProcessContact, ProcessRegister, ProcessRole, ProcessSighting};
+use verdict::{ProcessContact, ProcessRegister, ProcessRole, ProcessSighting, RequestOutcomes};
 
 use crate::metrics::FULL;
 
@@ -41,6 +41,7 @@ impl SeenProcesses {
             name: dispatcher.to_string(),
             listeners: texts(&listeners.present),
             absent_listeners: texts(&listeners.absent),
+            outcomes: ping.extension(RequestOutcomes::HEADER).and_then(RequestOutcomes::of_header),
             ..announced.unwrap_or_default()
         });
     }

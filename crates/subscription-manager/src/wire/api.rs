@@ -151,7 +151,7 @@ fields! { api::PresentityState, v1::WireState {
 fields! { api::LiveSource, v1::WireSource { source, event, document, seconds_left, documented_at } }
 fields! { api::WatcherState, v1::WireWatcher { watcher, event, pending, seconds_left, owner, call_id, tenant } }
 fields! { api::AgentCounts, v1::WireCounts {
-    presentities, publications, sources, bindings, subscriptions, mailboxes, owned, dirty,
+    presentities, publications, sources, bindings, subscriptions, mailboxes, owned, dirty, due_notify_ms,
 }}
 tuple! { (ForwardTarget, u32), v1::WireLateForward { target, seconds } }
 

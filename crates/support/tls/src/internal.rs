@@ -86,6 +86,16 @@ impl InternalTls {
         !self.accepts_plain() && watched.current().expires < jiff::Timestamp::now()
     }
 
+    /// Returns whether peers that connect to `host` refuse the own certificate, because it is for other hosts.
+    pub fn lacks_host(&self, host: &str) -> bool {
+        let Some(watched) = &self.mutual else { return false };
+        let mutual = watched.current();
+        // With a common name, peers verify that name instead of the host.
+        let needs_host = !self.accepts_plain() && mutual.name.is_none();
+        let host = host.trim_start_matches('[').trim_end_matches(']');
+        needs_host && dial::name_of(host).is_ok_and(|name| !mutual.is_valid_for(&name))
+    }
+
     /// The advertised addresses of roles. Connectors try them first.
     pub fn advertised(&self) -> &Advertised {
         &self.advertised

@@ -25,6 +25,7 @@ pub struct Mutual {
     /// A name that every certificate must contain, if configured.
     pub name: Option<ServerName<'static>>,
     pub expires: jiff::Timestamp,
+    certificate: CertificateDer<'static>,
 }
 
 impl Mutual {
@@ -39,6 +40,7 @@ impl Mutual {
         check_own(&identity, &roots, &peers).map_err(|error| {
             BadFiles::Together(format!("peers would refuse our certificate: {}", Reason::of_tls(&error)))
         })?;
+        let certificate = identity.chain.first().cloned().ok_or(Error::NoCertificatesPresented)?;
         let mut server = ServerConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()?
             .with_client_cert_verifier(Arc::new(peers))
@@ -52,9 +54,13 @@ impl Mutual {
         server.send_tls13_tickets = 0;
         client.resumption = Resumption::disabled();
         Ok((
-            Mutual { server, client, name, expires: identity.certificate.expires },
+            Mutual { server, client, name, expires: identity.certificate.expires, certificate },
             Some(identity.certificate),
         ))
+    }
+
+    pub fn is_valid_for(&self, name: &ServerName<'_>) -> bool {
+        ParsedCertificate::try_from(&self.certificate).is_ok_and(|own| verify_server_name(&own, name).is_ok())
     }
 
     pub fn acceptor(&self, protocol: Protocol) -> TlsAcceptor {

@@ -414,6 +414,7 @@ fn counts(cluster: &ClusterStatus, names: &Names) -> String {
         ("SUBSCRIPTIONS", Right),
         ("OWNED", Right),
         ("DIRTY", Right),
+        ("OLDEST DUE", Right),
     ];
     let mut table = Table::new(head);
     let mut by_name = Vec::from_iter(nodes(cluster));
@@ -431,7 +432,9 @@ fn counts(cluster: &ClusterStatus, names: &Names) -> String {
             sum(|counts| counts.owned),
             sum(|counts| counts.dirty),
         ];
-        table.row([names.name(node.node)].into_iter().chain(sums.map(|sum| sum.to_string())));
+        let due_ms = node.groups.iter().map(|group| group.counts.due_notify_ms).max().unwrap_or(0);
+        let due = if due_ms == 0 { "-".to_owned() } else { format!("{:.1}s", due_ms as f64 / 1_000.0) };
+        table.row([names.name(node.node)].into_iter().chain(sums.map(|sum| sum.to_string())).chain([due]));
     }
     table.render()
 }

@@ -35,7 +35,10 @@ impl Agent {
     fn start_operation(&mut self, ticket: ApiTicket, request: ApiRequest, now: Now) {
         let cx = &mut context!(self, now);
         let reply = match request {
-            ApiRequest::Counts => ApiReply::Counts(self.counts()),
+            ApiRequest::Counts => {
+                let due_notify_ms = self.due_notify(now.monotonic).as_millis() as u64;
+                ApiReply::Counts(AgentCounts { due_notify_ms, ..self.counts() })
+            }
             _ if !cx.is_serving() => cx.api_refusal(),
             _ if operations::has_moved_api(cx, &request) => MOVED,
             ApiRequest::SetSource(change) => {
@@ -175,6 +178,11 @@ impl Agent {
         self.shard.owners()
     }
 
+    /// Returns the age of the oldest NOTIFY that is due and was not sent. A NOTIFY that waits for its phone does not count.
+    pub fn due_notify(&self, now: sip::Instant) -> std::time::Duration {
+        self.notifier.due_notify(now)
+    }
+
     pub fn counts(&self) -> AgentCounts {
         let (owned, dirty) = self.notifier.counts();
         AgentCounts {
@@ -186,6 +194,7 @@ impl Agent {
             mailboxes: self.shard.users_with_messages().count(),
             owned,
             dirty,
+            due_notify_ms: 0,
         }
     }
 }

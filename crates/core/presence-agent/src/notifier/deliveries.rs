@@ -268,6 +268,20 @@ impl Deliveries {
         None
     }
 
+    /// Records that the subscriptions which are still queued cannot be notified at once.
+    #[inline]
+    pub fn begin_wait(&mut self, now: Instant) {
+        self.queue.begin_wait(now);
+    }
+
+    /// Returns since when the oldest queued subscription waits. A watcher that does not answer has a NOTIFY in flight or a retry, and so
+    /// is not queued.
+    pub fn waits_since(&self) -> Option<Instant> {
+        // The queue keeps the subscriptions that another manager has taken over. They may be many, so return early if none is left.
+        self.dirty.first()?;
+        self.queue.waits_since(|id| self.owned.get(&id).is_some_and(|delivery| delivery.queued))
+    }
+
     /// Returns the next hops that take no NOTIFYs at present.
     pub fn lagging(&self) -> &BTreeSet<SocketAddr> {
         &self.queue.lagging

@@ -143,6 +143,11 @@ impl Notifier {
         (self.deliveries.len(), self.deliveries.dirty().len())
     }
 
+    /// Returns the age of the oldest NOTIFY that waits for the lease, a dispatcher or a free transaction.
+    pub fn due_notify(&self, now: Instant) -> Duration {
+        self.deliveries.waits_since().map_or(Duration::ZERO, |since| now - since)
+    }
+
     /// Returns the lists, for the answers of billing and the messages of other groups.
     pub fn lists(&self) -> &Lists {
         &self.lists

@@ -47,8 +47,9 @@ impl Notifier {
                 self.deliveries.compare_again(id);
                 self.continue_fetch(cx, id);
             } else if !cx.now.has_lease() || !self.deliveries.is_queued() || self.allowance == 0 {
-                return;
+                return self.deliveries.begin_wait(cx.now.monotonic);
             } else if !self.clients.has_room() {
+                self.deliveries.begin_wait(cx.now.monotonic);
                 return cx.outbox.note_full(Bound::ClientTransactions);
             } else if let Some(id) = self.deliveries.next_in_queue() {
                 self.allowance -= 1;

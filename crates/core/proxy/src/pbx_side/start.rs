@@ -32,6 +32,7 @@ impl PbxSide {
         {
             cx.network.note(ProxyEvent::Dropped(DropReason::NoUpstream));
         } else {
+            cx.presence.failures.record(request, &cx.presence.local, cx.now);
             cx.refuse(request, from, cx.presence.unavailable());
         }
         true

@@ -9,6 +9,7 @@ use smallvec::SmallVec;
 
 use super::{Context, PbxSide};
 use crate::branch::Key;
+use crate::failures::served_domain;
 use crate::forward::{self, route_uri};
 use crate::hop::PhoneFlow;
 use crate::incoming::Request;
@@ -187,9 +188,11 @@ impl PbxSide {
         }
         if next_hop.is_none() && targets.is_empty() {
             // A missing TLS server is not an overload, so no 503.
-            let is_sips = Scheme::of(request.request_uri()) == Scheme::Sips;
-            let refusal = if is_sips { ProxyRefusal::NoTls } else { cx.presence.unavailable() };
-            return cx.refuse(request, from, refusal);
+            if Scheme::of(request.request_uri()) == Scheme::Sips {
+                return cx.refuse(request, from, ProxyRefusal::NoTls);
+            }
+            upstream.failures.record(now);
+            return cx.refuse(request, from, cx.presence.unavailable());
         }
         if cx.presence.settings.limit_wrong_passwords.unwrap_or(self.limits_wrong_passwords_by_default) {
             let phone = cx
@@ -222,7 +225,10 @@ impl PbxSide {
         }
         let (queue, refusal) = match admitted {
             Ok(()) => return self.perform_failover(at, cx),
-            Err(NoRoom::Total) => (Queue::Relayed, cx.presence.unavailable()),
+            Err(NoRoom::Total) => {
+                upstream.failures.record(now);
+                (Queue::Relayed, cx.presence.unavailable())
+            }
             Err(NoRoom::PerSource) => {
                 let wait = cx.presence.settings.timings.retry_after;
                 (Queue::RelayedOfSource, ProxyRefusal::Throttled("Too Many Unanswered Requests", wait))
@@ -476,6 +482,13 @@ impl PbxSide {
             let key = branch::key(&relayed.request, &relayed.from);
             if self.hands_back_message(key, 503, cx) {
                 continue;
+            }
+            // A working PBX answers 503 to a call when a trunk is busy, and may answer 503 to scanners. Counting those would report
+            // an outage of a busy PBX all day. If the PBX is silent, its health counts all requests.
+            if relayed.request.method() != Method::Invite
+                && served_domain(&relayed.request, &cx.presence.local).is_some()
+            {
+                self.upstreams[at].failures.record(cx.now);
             }
             cx.refuse(&relayed.request, &relayed.from, self.no_server(at, cx.presence));
         }

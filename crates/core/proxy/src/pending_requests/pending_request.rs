@@ -21,7 +21,7 @@ pub(super) struct PendingRequest {
     pub due: Instant,
     /// See [`RequestPriority::InLocalDialog`](super::RequestPriority::InLocalDialog).
     pub stays_with_first: bool,
-    arrived_at: Instant,
+    pub arrived_at: Instant,
     order: Order,
     /// Position in `order` of the manager that has the request; `None` while it waits.
     at: Option<usize>,

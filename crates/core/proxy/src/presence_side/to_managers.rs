@@ -59,6 +59,7 @@ impl PresenceSide {
         }
         if admitted.is_err() {
             full(network, Queue::PendingRequests, 1);
+            self.failures.record(request, &self.local, now);
             self.refuse(request, from, self.unavailable(), network);
             network.note(ProxyEvent::Completed(from));
         }
@@ -176,10 +177,24 @@ impl PresenceSide {
             let Some(request) = self.parse(request) else { continue };
             match self.own_request_key(&request) {
                 Some(key) => refused_own.push(RefusedOwnRequest { key, method: request.method() }),
-                None => self.refuse_forwarded(&request, network),
+                None => {
+                    self.failures.record(&request, &self.local, now);
+                    self.refuse_forwarded(&request, network);
+                }
             }
         }
         (result, refused_own)
+    }
+
+    /// Counts each request of a phone once when it has waited too long for a manager.
+    pub fn count_overdue(&mut self, now: Instant) {
+        let Some(arrivals) = self.failures.take_overdue_arrivals(now) else { return };
+        for request in self.pending.arrived_within(arrivals) {
+            let request = self.parse(request.clone());
+            if let Some(request) = request.filter(|request| self.own_request_key(request).is_none()) {
+                self.failures.record(&request, &self.local, now);
+            }
+        }
     }
 
     /// Returns the request with the proof of its sender; `None` if the managers have to authenticate the sender.

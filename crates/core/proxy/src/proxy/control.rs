@@ -7,6 +7,7 @@ use sip::Instant;
 use sip::remote::RemoteServer;
 
 use super::Proxy;
+use crate::failures::ServerFailures;
 use crate::managers::{ManagerHealth, ManagerId, Placement};
 use crate::settings::{AddedUpstream, ProxySettings};
 use crate::upstream::servers::ServerList;
@@ -126,6 +127,13 @@ impl Proxy {
     pub fn upstreams_with(&self, server: SocketAddr) -> Vec<usize> {
         let upstreams = self.pbxs.upstreams();
         upstreams.at(server).into_iter().filter(|position| upstreams[*position].is(server)).collect()
+    }
+
+    /// Returns the servers that have failed requests of phones in the last 10 s, and the silent upstreams.
+    pub fn failures(&self, now: Instant) -> Vec<ServerFailures> {
+        let upstreams = self.pbxs.upstreams().iter().enumerate();
+        let of_upstreams = upstreams.filter_map(|(position, upstream)| upstream.report(position, now));
+        self.presence.failures.report(now).into_iter().chain(of_upstreams).collect()
     }
 
     /// Returns the positions of the silent upstreams, and since when each has been silent.

@@ -72,6 +72,11 @@ impl UpstreamHealth {
         self.silent_since
     }
 
+    /// Returns the number of requests since the last received message.
+    pub fn unanswered_requests(&self) -> u32 {
+        self.requests
+    }
+
     /// Records a new request to the upstream.
     pub fn asked(&mut self, now: Instant) {
         self.asked_at.get_or_insert(now);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use proxy::failures::{FailureCount, ServerFailures};
 use proxy::local_addresses::{Flow, ListenerProtocol, LocalAddresses};
 use proxy::managers::{ManagerId, Pong};
 use proxy::upstream::servers::{Server, ServerList, Service};
@@ -303,6 +304,62 @@ fn a_closed_connection_is_opened_again_to_the_same_host() {
         "another host"
     );
     assert_eq!(send("sip:alice@198.51.100.7:5061;transport=tls", Transport::Tls), (false, vec![]));
+}
+
+#[test]
+fn a_refused_request_is_a_failure_of_the_managers_and_of_its_domain_for_ten_seconds() {
+    let (mut proxy, mut sent) = (proxy(), Sent::default());
+    proxy.handle_phone_message(&parse(SUBSCRIBE), &phone(), at(0), &mut sent);
+
+    proxy.handle_timeout(at(3), &mut sent);
+
+    let once = FailureCount { requests: 1, seconds: 1 };
+    let domains = vec![("lab.test".to_owned(), once)];
+    assert_eq!(parse(&sent.responses[0]).status(), Some(503));
+    assert_eq!(
+        proxy.failures(at(3)),
+        [ServerFailures { upstream: None, is_silent: false, total: once, domains }]
+    );
+    assert_eq!(proxy.failures(at(13)), []);
+}
+
+#[test]
+fn a_request_without_an_answer_is_one_failure_after_five_seconds() {
+    let (mut proxy, mut sent) = (proxy(), Sent::default());
+    proxy.manager_answered(ManagerId(1), Pong::Serves, at(1), &mut sent);
+    proxy.handle_phone_message(&parse(SUBSCRIBE), &phone(), at(1), &mut sent);
+
+    let mut failed = Vec::new();
+    for second in 2..40 {
+        proxy.handle_timeout(at(second), &mut sent);
+        failed.extend(proxy.failures(at(second)).iter().map(|failures| (second, failures.total.requests)));
+    }
+
+    assert_eq!(failed, Vec::from_iter((7..17).map(|second| (second, 1))));
+}
+
+#[test]
+fn a_silent_upstream_is_reported_with_its_domains_until_it_answers() {
+    let (mut proxy, mut sent, server) = proxy_with_server();
+    let register = parse(SUBSCRIBE.replace("SUBSCRIBE", "REGISTER"));
+    proxy.handle_phone_message(&register, &phone(), at(0), &mut sent);
+
+    for second in 1..60 {
+        proxy.handle_timeout(at(second), &mut sent);
+    }
+    let silent = proxy.failures(at(60));
+    let options = parse(sent.to_servers.last().unwrap());
+    proxy.handle_phone_message(
+        &parse(ResponseWriter::new(&options, 200).finish()),
+        &server,
+        at(60),
+        &mut sent,
+    );
+
+    let total = FailureCount { requests: 1, seconds: 0 };
+    let domains = vec![("lab.test".to_owned(), total)];
+    assert_eq!(silent, [ServerFailures { upstream: Some(0), is_silent: true, total, domains }]);
+    assert_eq!(proxy.failures(at(60)), []);
 }
 
 /// The messages that the proxy sent.

@@ -10,7 +10,6 @@ use http_api::json::Verdict;
 use proto::{op, v1};
 use rpc::ReceivedStream;
 use tonic::Code;
-use verdict::WorkArea;
 
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
@@ -50,7 +49,7 @@ impl ClusterApi {
         if !is_operator {
             // Every reader learns whether the cluster is well, but only the operator sees the processes, and names and reasons of work.
             observations.hide_addresses();
-            observations.failing_work.retain(|work| work.area != WorkArea::Tenant);
+            observations.hide_tenants();
             for work in &mut observations.failing_work {
                 work.title = work.title.split(' ').next().unwrap_or_default().to_owned();
                 work.reason.clear();

@@ -20,7 +20,7 @@ pub struct PbxApi {
 impl PbxApi {
     /// Returns the PBXs that the client may manage, of one domain or of all. The states are those of all leaders.
     pub async fn list(&self, caller: &Caller, domain: &str) -> Result<v1::PbxList, ApiError> {
-        let request = v1::ListPbxsRequest { rights: None, domain: domain.to_owned() };
+        let request = v1::ListPbxsRequest { rights: None, domain: domain.to_owned(), wants_unvouched: false };
         self.with_states(self.gate.admit::<op::ListPbxs>(caller, request).await?).await
     }
 

@@ -17,9 +17,9 @@ pub fn server_name(listen: SocketAddr) -> Option<String> {
     }
 }
 
-pub(super) fn metadata(name: &str, is_leaving: bool) -> MetadataMap {
+pub(super) fn metadata(name: &str, is_leaving: bool, has_refused_settings: bool) -> MetadataMap {
     let mut metadata = MetadataMap::new();
-    if let Ok(value) = ProcessContact::announcement(name, is_leaving).parse() {
+    if let Ok(value) = ProcessContact::announcement(name, is_leaving, has_refused_settings).parse() {
         metadata.insert(ProcessContact::HEADER, value);
     }
     metadata

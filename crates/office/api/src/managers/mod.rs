@@ -67,6 +67,8 @@ pub struct ManagerClient {
     /// The cluster's log time, from the latest status of a manager with leaders.
     clock: Mutex<Option<LogClock>>,
     outages: Mutex<Outages>,
+    /// Set while the last reload of this process was refused.
+    has_refused_settings: AtomicBool,
 }
 
 struct Manager {
@@ -116,6 +118,7 @@ impl ManagerClient {
             internal_tls,
             turn: AtomicUsize::new(0),
             probes: AtomicU64::new(0),
+            has_refused_settings: AtomicBool::new(false),
             cluster: AtomicU64::new(0),
             clock: Mutex::default(),
             outages: Mutex::default(),

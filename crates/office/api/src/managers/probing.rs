@@ -114,8 +114,10 @@ impl ManagerClient {
 
     /// Probes all managers periodically. Never returns. `name`: that of this API server.
     pub async fn probe(&self, name: Option<&str>) {
-        let metadata = name.map(|name| announcement::metadata(name, false)).unwrap_or_default();
         loop {
+            let is_refused = self.has_refused_settings.load(Ordering::Relaxed);
+            let metadata =
+                name.map(|name| announcement::metadata(name, false, is_refused)).unwrap_or_default();
             // A slow probe does not delay the next one.
             let next = runtime::tick(PROBE_INTERVAL);
             self.probe_all_with(&metadata).await;
@@ -123,9 +125,14 @@ impl ManagerClient {
         }
     }
 
+    /// Records whether the process has refused its changed settings. The probes announce that.
+    pub fn set_refused_settings(&self, is_refused: bool) {
+        self.has_refused_settings.store(is_refused, Ordering::Relaxed);
+    }
+
     /// Sends a last probe, so that the verdict does not take the stop for a failure.
     pub async fn announce_stop(&self, name: &str) {
-        let metadata = announcement::metadata(name, true);
+        let metadata = announcement::metadata(name, true, false);
         let used = self.used();
         let probes: Vec<_> = used.iter().map(|manager| self.announce_to(manager, &metadata)).collect();
         join_all(probes).await;

@@ -289,6 +289,9 @@ pub struct GroupCounts {
     /// Subscriptions that this node notifies.
     pub owned: u64,
     pub dirty: u64,
+    /// The age of the oldest NOTIFY that is due at this node and was not sent. A NOTIFY that waits for its phone does not count.
+    #[serde(default)]
+    pub due_notify_ms: u64,
 }
 
 /// `GET /v1/members`, and the response to a change of a member.
@@ -457,5 +460,5 @@ impl From<v1::GroupStatus> for GroupStatus {
 }
 
 from_message!(Counts => GroupCounts {
-    presentities, publications, sources, bindings, subscriptions, owned, dirty
+    presentities, publications, sources, bindings, subscriptions, owned, dirty, due_notify_ms
 });

@@ -210,7 +210,7 @@ impl Pbx {
 }
 
 impl From<v1::PbxList> for Pbxs {
-    fn from(v1::PbxList { pbxs, groups }: v1::PbxList) -> Pbxs {
+    fn from(v1::PbxList { pbxs, groups, .. }: v1::PbxList) -> Pbxs {
         Pbxs { pbxs: pbxs.into_iter().map(|pbx| Pbx::new(pbx, groups)).collect() }
     }
 }

@@ -32,7 +32,7 @@ pub struct VerdictFinding {
     /// Such as `manager_down`. The manual lists the kinds; a later release may add more.
     pub kind: String,
     pub severity: FindingSeverity,
-    /// `cluster`, `group`, `manager`, `zone`, `site`, `dispatcher`, `listener`, `api_server` or `work`.
+    /// `cluster`, `group`, `manager`, `zone`, `site`, `dispatcher`, `listener`, `api_server`, `upstream` or `work`.
     pub part: String,
     /// The name, number or address of that part.
     pub name: String,

@@ -40,7 +40,7 @@ pub struct PbxsService {
 
 impl Pbxs for PbxsService {
     async fn list(&self, request: Request<ListPbxsRequest>) -> Result<Response<PbxList>, Status> {
-        let ListPbxsRequest { rights, domain } = request.into_inner();
+        let ListPbxsRequest { rights, domain, .. } = request.into_inner();
         let api = self.link.api()?;
         let rights = rights.unwrap_or_default();
         let only = (!domain.is_empty()).then(|| opened(&rights, &domain)).transpose()?;
@@ -65,7 +65,11 @@ impl Pbxs for PbxsService {
         let pbxs = sorted.into_iter().map(|(domain, entry)| listed(api, domain, entry, &groups));
         let is_locked = api.locks_entries_for(&rights);
         let pbxs = pbxs.map(|pbx| Pbx { is_locked: is_locked && pbx.by_operator, ..pbx });
-        Ok(Response::new(PbxList { pbxs: pbxs.collect(), groups: api.demux.ids().len() as u32 }))
+        Ok(Response::new(PbxList {
+            pbxs: pbxs.collect(),
+            groups: api.demux.ids().len() as u32,
+            unvouched: Vec::new(),
+        }))
     }
 
     async fn set(&self, request: Request<SetPbxRequest>) -> Result<Response<Pbx>, Status> {

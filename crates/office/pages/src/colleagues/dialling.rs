@@ -27,7 +27,8 @@ pub async fn would_fail(
     }
     let domain = own.domain();
     let rights = v1::ConnectorRights { domains: vec![domain.to_owned()], ..Default::default() };
-    let request = v1::ListPbxsRequest { rights: Some(rights), domain: domain.to_owned() };
+    let request =
+        v1::ListPbxsRequest { rights: Some(rights), domain: domain.to_owned(), wants_unvouched: false };
     let Ok(Ok(list)) = timeout(STATE_TIMEOUT, service.pbxs.with_states(request)).await else { return false };
     list.pbxs.iter().any(|pbx| refuses(pbx, number, lacks_phone))
 }

@@ -28,9 +28,9 @@ m3    127.0.0.1:7103  127.0.0.1:7203  away        -  -           3
 
 127.0.0.1:7103 does not answer: Connection refused (os error 111)
 
-NODE  PRESENTITIES  PUBLICATIONS  SOURCES  BINDINGS  SUBSCRIPTIONS  OWNED  DIRTY
-m1               3             2        0         0              5      0      0
-m2               3             2        0         0              5      0      0
+NODE  PRESENTITIES  PUBLICATIONS  SOURCES  BINDINGS  SUBSCRIPTIONS  OWNED  DIRTY  OLDEST DUE
+m1               3             2        0         0              5      0      0           -
+m2               3             2        0         0              5      0      0           -
 
 GROUP   NODE  ROLE      LEADER  TERM  LAST LOG  COMMITTED  APPLIED  SNAPSHOT
 system  m1    leader    m1         2        42         41       41        10
@@ -39,6 +39,16 @@ system  m2    follower  m1         2        42         41       41        10
 1       m2    follower  m1         2        42         41       41        10
 ";
     assert_eq!(status(&cluster), expected);
+}
+
+#[test]
+fn status_shows_the_age_of_the_oldest_due_notify() {
+    let mut manager = up(1, "leader");
+    manager.status.as_mut().unwrap().groups[1].counts.due_notify_ms = 7_300;
+
+    let text = status(&ClusterStatus { managers: vec![manager], ..Default::default() });
+
+    assert!(text.contains("  7.3s\n"), "{text}");
 }
 
 #[test]

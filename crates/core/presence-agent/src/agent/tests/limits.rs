@@ -123,3 +123,17 @@ fn during_a_shortage_programs_can_change_and_remove_sources_but_not_add_them() {
     assert!(matches!(manager.set_source("portal", Some(Status::Available)), ApiReply::Done(_)));
     assert!(matches!(manager.set_source("portal", None), ApiReply::Done(_)));
 }
+
+#[test]
+fn a_notify_that_cannot_be_sent_has_an_age_until_it_is_sent() {
+    let mut manager = Manager::start(config(true), None);
+    let wait = std::time::Duration::from_secs(7);
+    let later = now().monotonic + wait;
+    manager.agent.allow_notifies(0, BTreeSet::new(), now());
+    assert_eq!(manager.request("SUBSCRIBE sip:bob@lab.test", "", ""), 200);
+    assert_eq!(manager.agent.due_notify(later), wait);
+
+    manager.agent.allow_notifies(1, BTreeSet::new(), now());
+
+    assert!(manager.agent.due_notify(later).is_zero());
+}

@@ -157,3 +157,29 @@ fn a_reconnected_dispatcher_gets_the_pending_notifies_of_its_watchers() {
     assert_eq!(deliveries.take_retries(Instant(1_000)), [SubscriptionId(1)]);
     assert_eq!(deliveries.take_retries(Instant(1_001)), [SubscriptionId(2)]);
 }
+
+#[test]
+fn the_wait_is_that_of_the_oldest_subscription_that_is_still_queued() {
+    let mut deliveries = Deliveries::default();
+    for id in 1..=3 {
+        deliveries.own(SubscriptionId(id), 1, Position(0));
+        deliveries.wake(SubscriptionId(id), Position(5));
+        deliveries.begin_wait(Instant(id * 1_000));
+    }
+    assert_eq!(deliveries.waits_since(), Some(Instant(1_000)));
+
+    deliveries.next_in_queue();
+    deliveries.disown(SubscriptionId(2));
+
+    assert_eq!(deliveries.waits_since(), Some(Instant(3_000)));
+}
+
+#[test]
+fn a_watcher_that_does_not_answer_causes_no_wait() {
+    let mut deliveries = notified();
+
+    deliveries.wake(ID, Position(6));
+    deliveries.begin_wait(Instant(1_000));
+
+    assert_eq!(deliveries.waits_since(), None);
+}

@@ -1,0 +1,32 @@
+//! Names the failed requests of the proxy for the verdict.
+
+use proxy::failures::{FailureCount, ServerFailures};
+use verdict::{FailedRequests, RequestOutcomes, RequestServer};
+
+use crate::receiver::Receiver;
+use crate::upstream::UpstreamOrigin;
+
+/// Returns the requests of phones that this dispatcher could not serve in the last seconds.
+pub fn recent(receiver: &Receiver) -> RequestOutcomes {
+    let servers = receiver.proxy.lock().failures(receiver.now());
+    let mut failures = Vec::new();
+    for ServerFailures { upstream, is_silent, total, domains } in servers {
+        let Some(server) = server_at(upstream, receiver) else { continue };
+        // The PBX of an entry has no total, so that it never counts as a failure of the cluster.
+        let total = (server != RequestServer::Pbx).then_some((None, total));
+        let of_domains = domains.into_iter().map(|(domain, count)| (Some(domain), count));
+        for (domain, FailureCount { requests, seconds }) in total.into_iter().chain(of_domains) {
+            failures.push(FailedRequests { server: server.clone(), domain, requests, seconds, is_silent });
+        }
+    }
+    RequestOutcomes { failures, is_incomplete: false }
+}
+
+fn server_at(upstream: Option<usize>, receiver: &Receiver) -> Option<RequestServer> {
+    let Some(position) = upstream else { return Some(RequestServer::Managers) };
+    Some(match &receiver.upstreams.get(position)?.origin {
+        UpstreamOrigin::Default => RequestServer::Upstream("default".to_owned()),
+        UpstreamOrigin::Listed(number) => RequestServer::Upstream(number.to_string()),
+        UpstreamOrigin::Pbx(_) => RequestServer::Pbx,
+    })
+}
