@@ -102,6 +102,18 @@ async fn an_expired_certificate_is_refused() {
     assert!(error.contains("expired"), "{error}");
 }
 
+#[test]
+fn a_role_knows_whether_its_certificate_lacks_its_host() {
+    let ca = Authority::new();
+    let party = ca.party(&["m1.test", "::1"], None);
+    let with_common_name = ca.party(&["vedette"], Some("vedette"));
+
+    let lacks = ["m1.test", "[::1]", "m2.test"].map(|host| party.internal_tls.lacks_host(host));
+
+    assert_eq!(lacks, [false, false, true]);
+    assert!(!with_common_name.internal_tls.lacks_host("m2.test"));
+}
+
 #[tokio::test]
 async fn a_certificate_must_be_valid_for_the_host_of_the_connection() {
     let ca = Authority::new();
