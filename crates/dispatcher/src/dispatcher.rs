@@ -33,7 +33,7 @@ use crate::reload::DispatcherReloader;
 use crate::status::DispatcherStatus;
 use crate::tasks::listener::PhoneListener;
 use crate::tasks::servers::Servers;
-use crate::tasks::{hop_link, manager_link, outbound};
+use crate::tasks::{hop_link, manager_link, other_dispatchers, outbound};
 use crate::topology::domains;
 use crate::tracer::Tracer;
 use crate::transport::connections::Connections;
@@ -117,6 +117,7 @@ impl Dispatcher {
             connections: Connections::new(config.limits),
             descriptors: Descriptors::new(config.descriptors, config.limits.reserved_descriptors),
             health: Health::new(),
+            readiness: Mutex::default(),
             metrics: Metrics::registered(),
             tracer: Tracer::new(config.traces.clone()),
             leaving: AtomicBool::new(false),
@@ -262,6 +263,7 @@ fn start_watching_addresses(serving: &Phase, receiver: &Arc<Receiver>, listeners
 fn start_links_to_managers(serving: &Phase, receiver: &Arc<Receiver>, inner: TcpListener) {
     serving.spawn("members", keep_members(receiver.clone(), serving.clone()));
     serving.spawn("placement", keep_placement(receiver.clone()));
+    serving.spawn("other dispatchers", other_dispatchers::run(receiver.clone()));
     serving.spawn("inner listener", serve_managers(inner, receiver.clone(), serving.clone()));
 }
 
@@ -408,6 +410,11 @@ async fn serve_manager(connection: tls::Stream, ip: IpAddr, receiver: &Receiver)
     let mut link = receiver.inbound_links.connected(ip, Outbox::new(receiver.config.limits.inner_queue));
     let outbox = link.outbox.clone();
     let take = |message: Message| {
+        if let Some(answer) = other_dispatchers::answer(&message, receiver) {
+            // Without room the answer is lost, and the other dispatcher asks again.
+            let _ = outbox.push(answer);
+            return;
+        }
         if message.is_request() {
             link.record_address(&message);
         }

@@ -29,6 +29,7 @@ use crate::link::Link;
 use crate::members::Members;
 use crate::metrics::Metrics;
 use crate::outbox::Outbox;
+use crate::readiness::{NotReady, Readiness};
 use crate::receiver::sender::Sender;
 use crate::tracer::Tracer;
 use crate::transport::connections::Connections;
@@ -67,6 +68,7 @@ pub struct Receiver {
     /// Set while the last reload was refused.
     pub has_refused_settings: AtomicBool,
     pub health: Health,
+    pub readiness: Mutex<Readiness>,
     pub started: tokio::time::Instant,
 }
 
@@ -196,6 +198,21 @@ impl Receiver {
     /// Makes the probes report that the dispatcher is not ready.
     pub fn leave(&self) {
         self.leaving.store(true, Ordering::Relaxed);
+        self.update_readiness();
+    }
+
+    /// Returns why load balancers should send no requests here, if so. `/readyz` and the answer to OPTIONS both show this value.
+    pub fn ready(&self) -> Result<(), NotReady> {
+        let knows_managers = self.config.cluster.level() > 0 || self.members.load().links().next().is_some();
+        if self.is_leaving() {
+            Err(NotReady::Draining)
+        } else if !knows_managers {
+            Err(NotReady::Starting)
+        } else if self.readiness.lock().is_cut_off(self.now()) {
+            Err(NotReady::CutOff)
+        } else {
+            Ok(())
+        }
     }
 
     pub fn is_leaving(&self) -> bool {
@@ -213,6 +230,7 @@ impl Receiver {
         let members = Arc::new(change.members);
         self.members.store(members.clone());
         self.proxy.lock().set_managers(members.links().map(|link| (link.name.as_str(), link.id)));
+        self.update_readiness();
         for link in &change.joined {
             info!(manager = link.name, "A manager joined");
         }
@@ -237,6 +255,7 @@ impl Receiver {
 
     /// Records the answer of a manager to a ping.
     pub fn manager_answered(&self, manager: ManagerId, pong: Pong) {
+        self.readiness.lock().record_pong(self.now());
         self.with_proxy(|proxy, now, sender| proxy.manager_answered(manager, pong, now, sender));
         self.update_health();
     }
@@ -245,6 +264,7 @@ impl Receiver {
     pub fn update_health(&self) {
         let now = self.now();
         self.health.update(&self.members, || self.proxy.lock().live_managers(now), now, &self.metrics);
+        self.update_readiness();
     }
 
     /// Returns to the proxy the envelopes that could not be sent to another dispatcher.
@@ -295,6 +315,12 @@ impl Receiver {
     /// Returns the pause between two rounds.
     pub fn keep_alive_pause(&self) -> Duration {
         self.config.proxy.keep_alive / (5 * ROUNDS as u32)
+    }
+
+    fn update_readiness(&self) {
+        // Decide under the lock. Otherwise a thread that has waited for the lock could make a draining dispatcher ready again.
+        let mut proxy = self.proxy.lock();
+        proxy.set_ready(self.ready().is_ok());
     }
 
     fn with_proxy<T>(&self, act: impl FnOnce(&mut Proxy, Instant, &mut Sender<'_>) -> T) -> T {

@@ -2,20 +2,26 @@
 
 use std::sync::Arc;
 
+use crate::readiness::NotReady;
 use crate::receiver::Receiver;
 
 #[derive(Clone)]
 pub struct DispatcherStatus(pub(crate) Arc<Receiver>);
 
 impl DispatcherStatus {
-    /// Returns why the dispatcher should get no requests, if so. After the first topology it is ready even without managers: its
-    /// phones are then answered 503 with Retry-After, which is better than no response.
+    /// Returns why the dispatcher should get no requests, if so. While all dispatchers lack the managers it is ready: calls go on, and
+    /// other requests are answered 503 with Retry-After, which is better than no response.
     pub fn ready(&self) -> Result<(), String> {
-        if self.0.is_leaving() {
-            return Err("the dispatcher is draining".to_owned());
-        }
-        let is_told = self.0.config.cluster.level() > 0 || self.0.members.load().links().next().is_some();
-        if is_told { Ok(()) } else { self.serves() }
+        self.0.ready().map_err(|reason| {
+            let managers = self.0.members.load().failures();
+            match reason {
+                NotReady::Draining => "the dispatcher is draining".to_owned(),
+                NotReady::Starting => format!("no manager serves: {managers}"),
+                NotReady::CutOff => {
+                    format!("the dispatcher has reached no manager for 10 s, and leaves its phones to other dispatchers: {managers}")
+                }
+            }
+        })
     }
 
     /// Returns why no manager serves, if none does.

@@ -3,6 +3,7 @@
 pub mod hop_link;
 pub mod listener;
 pub mod manager_link;
+pub mod other_dispatchers;
 pub mod outbound;
 pub mod phone;
 pub mod servers;

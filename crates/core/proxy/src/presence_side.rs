@@ -53,6 +53,8 @@ pub(crate) struct PresenceSide {
     /// The dispatcher that last received a response at an address which this host lacks.
     pub stand_in: Option<SocketAddr>,
     pub is_draining: bool,
+    /// Whether load balancers should send requests here.
+    pub is_ready: bool,
     deliverer: Deliverer,
     hops: Hops,
     /// The peer at each connection that has shown the certificate of a peer.
@@ -93,6 +95,7 @@ impl PresenceSide {
             own_requests: OwnRequests::new(secret),
             stand_in: None,
             is_draining: false,
+            is_ready: true,
             deliverer: Deliverer::new(secret),
             hops: Hops::new(secret, local.inner()),
             peer_connections: BTreeMap::new(),

@@ -253,6 +253,9 @@ impl Proxy {
         if !self.presence.enforce(request, from, admission, Excess::Requests, network) {
             return;
         }
+        if request.method() == Method::Options && self.presence.answers_probe(request, from, now, network) {
+            return;
+        }
         // A request in a manager's own subscription at a server skips the limit of refusals. After a takeover the server gets a 481 for
         // each dialog of the old manager, and would be blocked for that.
         if SubscriberTag::of(request).is_some() {

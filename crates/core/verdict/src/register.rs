@@ -111,6 +111,14 @@ impl ProcessRegister {
         self.entries.values().map(sighting).collect()
     }
 
+    /// Returns the inner addresses of the dispatchers that could take the phones of another one, and that answer its questions.
+    pub fn dispatchers(&self, now: Duration) -> impl Iterator<Item = &str> {
+        let running = self.entries.values().filter(move |entry| entry.silent_for(now) <= MAX_SILENCE);
+        // Only dispatchers from version 0.5.0 on have outcomes.
+        let staying = running.filter(|entry| entry.contact.outcomes.is_some() && !entry.contact.is_leaving);
+        staying.map(|entry| entry.contact.name.as_str())
+    }
+
     fn mark_replaced(&mut self, now: Duration) {
         let staying = self.entries.values_mut().filter(|entry| !entry.contact.is_leaving);
         let (failed, mut running): (Vec<_>, Vec<_>) =
@@ -130,6 +138,8 @@ impl ProcessRegister {
 impl ProcessContact {
     /// The header of a dispatcher's ping, and the metadata of an API server's probe, that has the announcement.
     pub const HEADER: &str = "vedette-process";
+    /// The header with the result of [`ProcessRegister::dispatchers`], in a provisional response to a ping.
+    pub const DISPATCHERS_HEADER: &str = "vedette-dispatchers";
 
     /// Returns the announcement of a process of this build, such as `0.4.0 running 10.0.0.1:7000`.
     pub fn announcement(name: &str, is_leaving: bool, has_refused_settings: bool) -> String {
@@ -262,6 +272,20 @@ mod tests {
 
         let sightings = register.sightings(Duration::from_secs(2));
         assert_eq!((sightings.len(), &*sightings[0].contact.name), (MAX_PROCESSES, "1"));
+    }
+
+    #[test]
+    fn only_running_dispatchers_that_stay_and_answer_questions_are_listed() {
+        let mut register = ProcessRegister::default();
+        let current = |name| ProcessContact { outcomes: Some(RequestOutcomes::default()), ..contact(name) };
+        let now = Duration::from_secs(60);
+        register.record(current("failed"), Duration::ZERO);
+
+        for contact in [current("a"), contact("old"), ProcessContact { is_leaving: true, ..current("b") }] {
+            register.record(contact, now);
+        }
+
+        assert_eq!(Vec::from_iter(register.dispatchers(now)), ["a"]);
     }
 
     #[test]

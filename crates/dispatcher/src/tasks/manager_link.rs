@@ -157,6 +157,14 @@ fn disconnected(link: &Link, receiver: &Receiver) {
 }
 
 fn handle_pong(link: &Link, answer: &Message, receiver: &Receiver) {
+    // A provisional response lists the dispatchers, and says nothing about the manager.
+    if answer.status() == Some(100) {
+        let list =
+            String::from_utf8_lossy(answer.extension(ProcessContact::DISPATCHERS_HEADER).unwrap_or_default());
+        let addresses = list.split_whitespace().filter_map(|address| address.parse().ok());
+        let others = addresses.filter(|address| *address != receiver.local.inner());
+        return receiver.readiness.lock().record_list(others, receiver.now());
+    }
     let pong = Pong::of(answer);
     if let (Pong::Declines, Some(status)) = (pong, answer.status()) {
         link.record_failure(format_args!("a ping was answered {status} {}", answer.reason()));

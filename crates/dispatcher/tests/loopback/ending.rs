@@ -47,6 +47,10 @@ async fn a_draining_dispatcher_serves_and_closes_each_connection_between_two_req
     phone.send(request(Method::Publish, "UDP", phone.address(), "2"), server.public).await;
     manager.answer_next(200).await;
     assert_eq!(phone.receive().await.0.status(), Some(200));
+    let options = request(Method::Options, "UDP", phone.address(), "3");
+    let (_, headers) = options.split_once("\r\n").unwrap();
+    phone.send(format!("OPTIONS sip:{} SIP/2.0\r\n{headers}", server.public), server.public).await;
+    assert_eq!(phone.receive().await.0.status(), Some(503));
     manager.answer(&in_flight, 200);
     assert_eq!(asking.receive().await.status(), Some(200));
     asking.closed().await;

@@ -4,10 +4,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use metrics::counter;
 use parking_lot::Mutex;
-use sip::Message;
 use sip::control::UdpListeners;
+use sip::{Message, ResponseWriter};
 use tokio::time::Instant;
 use tonic::metadata::MetadataMap;
 use verdict::{ProcessContact, ProcessRegister, ProcessRole, ProcessSighting, RequestOutcomes};
@@ -18,6 +19,8 @@ use crate::metrics::FULL;
 const CONNECT_TIME: Duration = Duration::from_secs(10);
 /// Further listeners of a dispatcher are not judged.
 const MAX_LISTENERS: usize = 32;
+/// A dispatcher needs only some others to compare itself with them.
+const MAX_LISTED: usize = 16;
 
 /// Clones share their state.
 #[derive(Clone, Default)]
@@ -44,6 +47,18 @@ impl SeenProcesses {
             outcomes: ping.extension(RequestOutcomes::HEADER).and_then(RequestOutcomes::of_header),
             ..announced.unwrap_or_default()
         });
+    }
+
+    /// Returns a provisional response that lists the dispatchers, unless the sender of the ping is too old to expect it.
+    pub fn list_dispatchers(&self, ping: &Message) -> Option<Bytes> {
+        ping.extension(RequestOutcomes::HEADER)?;
+        let seen = self.0.lock();
+        let addresses: Vec<_> = seen.register.dispatchers(seen.since.elapsed()).take(MAX_LISTED).collect();
+        Some(
+            ResponseWriter::new(ping, 100)
+                .header(ProcessContact::DISPATCHERS_HEADER, addresses.join(" "))
+                .finish(),
+        )
     }
 
     pub fn record_probe(&self, metadata: &MetadataMap) {

@@ -1,11 +1,13 @@
-//! Applies the limits of [`crate::throttle`] to each source, and answers or drops what exceeds them.
+//! Applies the limits of [`crate::throttle`] to each source, and answers or drops what exceeds them. Answers the OPTIONS of load balancers.
 
 use std::time::Duration;
 
-use sip::{Instant, Message, Name};
+use sip::{Instant, Message, Name, ResponseWriter, Uri};
 
 use super::PresenceSide;
+use crate::branch;
 use crate::local_addresses::Flow;
+use crate::managers::ManagerHealth;
 use crate::network::{Network, ProxyEvent};
 use crate::refusal::ProxyRefusal;
 use crate::throttle::{Admission, Excess, HasCredentials, ThrottledSource};
@@ -56,6 +58,36 @@ impl PresenceSide {
             self.refuse(request, from, refusal, network);
         }
         false
+    }
+
+    /// Answers an OPTIONS for this dispatcher itself by its readiness (RFC 3261 section 11.2). Returns false if the request goes on.
+    pub fn answers_probe(
+        &self,
+        options: &Message,
+        from: &Flow,
+        now: Instant,
+        network: &mut dyn Network,
+    ) -> bool {
+        let Ok(target) = Uri::parse(options.request_uri()) else { return false };
+        // An OPTIONS for a domain asks about the service, as that of a phone does. An OPTIONS within a dialog asks about the dialog.
+        let is_domain = target.socket_addr().is_none() && self.local.serves(target.host);
+        let is_outside_dialog = options.checked().is_ok_and(|checked| checked.to.tag().is_none());
+        if target.user.is_some() || is_domain || !is_outside_dialog || !self.local.is_local(&target) {
+            return false;
+        }
+        if !self.is_ready {
+            self.refuse(options, from, self.unavailable(), network);
+            return true;
+        }
+        // A manager also answers 200, and adds the methods and event packages of the service.
+        let healths = self.healths(now);
+        if healths.managers().any(|manager| healths.of(manager) == ManagerHealth::Live) {
+            return false;
+        }
+        self.reply(options, from, 200, network, |noted| {
+            Some(ResponseWriter::new(noted, 200).to_tag(&branch::to_tag(noted)).finish())
+        });
+        true
     }
 
     /// Limits the refused requests of each source.

@@ -51,6 +51,11 @@ impl Proxy {
         self.presence.kept_flows.len()
     }
 
+    /// Sets whether an OPTIONS for this dispatcher gets 200 or 503. A new proxy is ready.
+    pub fn set_ready(&mut self, is_ready: bool) {
+        self.presence.is_ready = is_ready;
+    }
+
     /// Stops accepting new requests; pending ones are completed.
     pub fn begin_stop(&mut self) {
         self.presence.is_draining = true;

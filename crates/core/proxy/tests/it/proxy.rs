@@ -362,6 +362,27 @@ fn a_silent_upstream_is_reported_with_its_domains_until_it_answers() {
     assert_eq!(proxy.failures(at(60)), []);
 }
 
+#[test]
+fn an_options_for_the_dispatcher_shows_its_readiness() {
+    let status = |target: &str, is_ready, pong| {
+        let (mut proxy, mut sent) = (proxy(), Sent::default());
+        proxy.manager_answered(ManagerId(1), pong, at(0), &mut sent);
+        proxy.set_ready(is_ready);
+        let options = SUBSCRIBE.replace("SUBSCRIBE", "OPTIONS").replacen("bob@lab.test", target, 1);
+
+        proxy.handle_phone_message(&parse(options), &phone(), at(0), &mut sent);
+
+        assert_eq!(sent.responses.len() + sent.to_managers.len(), 1);
+        sent.responses.first().and_then(|response| parse(response).status())
+    };
+
+    assert_eq!(status(PUBLIC, false, Pong::Serves), Some(503));
+    assert_eq!(status(PUBLIC, true, Pong::Declines), Some(200));
+    assert_eq!(status(PUBLIC, true, Pong::Serves), None);
+    assert_eq!(status("lab.test", false, Pong::Serves), None);
+    assert_eq!(status("bob@192.0.2.1:5060", false, Pong::Serves), None);
+}
+
 /// The messages that the proxy sent.
 #[derive(Default)]
 struct Sent {

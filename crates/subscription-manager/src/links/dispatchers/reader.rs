@@ -19,11 +19,15 @@ use crate::metrics::{FULL, NOT_SIP};
 use crate::routing::demux::SipReceiver;
 use crate::routing::input::DriverInput;
 
+/// A dispatcher gets the list of dispatchers with its first ping, and then every 2 s.
+const PINGS_PER_LIST: u64 = 8;
+
 /// The sender in the Via of the last request on a connection. It rarely changes.
 #[derive(Default)]
 struct LastSender {
     host: String,
     port: Option<u16>,
+    pings: u64,
 }
 
 impl Links {
@@ -96,9 +100,16 @@ impl Links {
         let host = format!("sip:{}", via.host);
         let Some(mut address) = Uri::parse(&host).ok().and_then(|uri| uri.socket_addr()) else { return };
         address.set_port(via.port.unwrap_or(5060));
-        *last = LastSender::of(&via);
+        last.host = via.host.to_owned();
+        last.port = via.port;
         if let Some(listeners) = &listeners {
             self.0.processes.record_ping(address, request, listeners);
+            if last.pings.is_multiple_of(PINGS_PER_LIST)
+                && let Some(list) = self.0.processes.list_dispatchers(request)
+            {
+                self.respond(link, list);
+            }
+            last.pings += 1;
         }
         let mut table = self.0.table.lock();
         // The reader of a closed connection must not replace the dispatcher's new connection.
@@ -151,10 +162,6 @@ impl Links {
 }
 
 impl LastSender {
-    fn of(via: &Via<'_>) -> LastSender {
-        LastSender { host: via.host.to_owned(), port: via.port }
-    }
-
     fn is(&self, via: &Via<'_>) -> bool {
         self.host == via.host && self.port == via.port
     }
