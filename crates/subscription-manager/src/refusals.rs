@@ -5,14 +5,16 @@ use rpc::RefusalCause;
 use tonic::{Code, Status};
 
 pub fn refusal(BadChange { kind, fault, remedy }: BadChange) -> Status {
-    let code = match kind {
-        BadChangeKind::Invalid => Code::InvalidArgument,
-        BadChangeKind::Forbidden => Code::PermissionDenied,
-        BadChangeKind::Missing => Code::NotFound,
-        BadChangeKind::Conflict | BadChangeKind::ConditionUnmet => Code::FailedPrecondition,
-    };
-    let status = Status::with_details(code, fault, remedy.into());
-    if kind == BadChangeKind::ConditionUnmet { RefusalCause::Condition.mark(status) } else { status }
+    let status = |code| Status::with_details(code, fault, remedy.into());
+    match kind {
+        BadChangeKind::Invalid => status(Code::InvalidArgument),
+        BadChangeKind::Forbidden => status(Code::PermissionDenied),
+        BadChangeKind::Missing => status(Code::NotFound),
+        BadChangeKind::Conflict => status(Code::FailedPrecondition),
+        BadChangeKind::ConditionUnmet => RefusalCause::Condition.mark(status(Code::FailedPrecondition)),
+        BadChangeKind::Suspended => RefusalCause::Suspended.mark(status(Code::PermissionDenied)),
+        BadChangeKind::PeopleLimit => RefusalCause::PeopleLimit.mark(status(Code::FailedPrecondition)),
+    }
 }
 
 /// Counts and refuses a request at the limit with this key.

@@ -18,6 +18,10 @@ pub enum RefusalCause {
     Condition,
     /// The person was erased after the write was admitted.
     Erased,
+    /// The tenant is suspended.
+    Suspended,
+    /// The tenant has reached its limit of people.
+    PeopleLimit,
 }
 
 impl RefusalCause {
@@ -43,6 +47,8 @@ impl RefusalCause {
             RefusalCause::Attempts => "attempts",
             RefusalCause::Condition => "condition",
             RefusalCause::Erased => "erased",
+            RefusalCause::Suspended => "suspended",
+            RefusalCause::PeopleLimit => "people-limit",
         }
     }
 }

@@ -87,6 +87,10 @@ pub enum BadChangeKind {
     Conflict,
     /// The condition of the write is false.
     ConditionUnmet,
+    /// The tenant is suspended.
+    Suspended,
+    /// The tenant has reached its limit of people.
+    PeopleLimit,
 }
 
 impl BadChangeKind {

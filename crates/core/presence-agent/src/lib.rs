@@ -51,7 +51,7 @@ pub use mutants;
 pub use requests::common::{sender, slot_of_request};
 pub use requests::dialog_tags::DialogTags;
 pub use requests::feature_code;
-pub use requests::responses::unavailable;
+pub use requests::responses::{PEOPLE_LIMIT_REASON, unavailable};
 pub use shard::{self, Bound};
 pub use values::disposition::Disposition;
 pub use values::tenants::{Tenant, Tenants};

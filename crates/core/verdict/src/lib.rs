@@ -12,6 +12,7 @@ mod observations;
 mod outcomes;
 mod processes;
 mod register;
+mod tenants;
 #[cfg(test)]
 mod tests;
 mod words;
@@ -26,6 +27,7 @@ pub use observations::{
 };
 pub use outcomes::{FailedRequests, RequestOutcomes, RequestServer};
 pub use register::{ProcessContact, ProcessRegister, ProcessRole, ProcessSighting};
+pub use tenants::{TenantFinding, TenantFindingKind, TenantHealths};
 pub use words::rounded_duration;
 
 /// Returns the verdict. It depends on no earlier verdict, so an observer needs no state.

@@ -455,7 +455,7 @@ fn the_manual_lists_every_kind_with_its_severity() {
 }
 
 /// Returns a healthy cluster with a voter for each letter of `zones`, and two dispatchers. Manager m1 leads its three groups.
-fn cluster(zones: &str, standbys: u64) -> Observations {
+pub(crate) fn cluster(zones: &str, standbys: u64) -> Observations {
     let voters = zones.len() as u64;
     let nodes = || 1..=voters + standbys;
     let sighting = |name: &str| ProcessSighting {
@@ -502,7 +502,7 @@ pub(crate) fn failed(server: RequestServer, domain: Option<&str>) -> FailedReque
     FailedRequests { server, domain: domain.map(str::to_owned), requests: 20, seconds: 5, is_silent: false }
 }
 
-fn report(observed: &mut Observations, node: usize) -> &mut ManagerReport {
+pub(crate) fn report(observed: &mut Observations, node: usize) -> &mut ManagerReport {
     observed.members[node - 1].report.as_mut().unwrap()
 }
 

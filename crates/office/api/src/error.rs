@@ -6,7 +6,7 @@ use std::fmt;
 use axum::Json;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use http_api::json::{self, ErrorCode};
+use http_api::json::{self, ErrorCode, RefusalReason};
 use http_api::names::{ERROR_CODE, REQUEST_ID};
 use rpc::RefusalCause;
 use sip::TooOften;
@@ -26,6 +26,7 @@ const CHALLENGE: HeaderValue = HeaderValue::from_static("Bearer realm=\"vedette\
 pub struct ApiError {
     status: StatusCode,
     code: ErrorCode,
+    cause: Option<RefusalReason>,
     request_id: RequestId,
     error: String,
     hint: String,
@@ -54,6 +55,7 @@ impl ApiError {
         ApiError {
             status,
             code: ErrorCode::of_status(status.as_u16()),
+            cause: None,
             request_id: RequestId(rand::random()),
             error: error.into(),
             hint: hint.into(),
@@ -64,6 +66,11 @@ impl ApiError {
     /// Sets a more specific code than that of the status.
     pub fn with_code(self, code: ErrorCode) -> ApiError {
         ApiError { code, ..self }
+    }
+
+    /// Adds the cause for programs. The code stays, because clients rely on it.
+    pub fn with_cause(self, cause: RefusalReason) -> ApiError {
+        ApiError { cause: Some(cause), ..self }
     }
 
     pub fn bad_request(error: impl Into<String>, hint: impl Into<String>) -> ApiError {
@@ -117,6 +124,7 @@ impl ApiError {
             hint: self.hint.clone(),
             code: self.code.clone(),
             request_id: self.request_id.to_string(),
+            reason: self.cause.clone(),
         }
     }
 
@@ -206,6 +214,13 @@ impl From<Status> for ApiError {
             }
             _ => ApiError::new(StatusCode::BAD_GATEWAY, error, "see the manager's log"),
         };
+        let mapped = if RefusalCause::Suspended.is_cause_of(&status) {
+            mapped.with_cause(RefusalReason::TenantSuspended)
+        } else if RefusalCause::PeopleLimit.is_cause_of(&status) {
+            mapped.with_cause(RefusalReason::PeopleLimit)
+        } else {
+            mapped
+        };
         // A manager that knows the remedy sends it as details.
         if remedy.is_empty() { mapped } else { ApiError { hint: remedy.to_owned(), ..mapped } }
     }
@@ -263,6 +278,20 @@ mod tests {
             let error = ApiError::from(Status::new(code, ""));
             assert_eq!((error.status().as_u16(), Status::from(error).code()), (status, code));
         }
+    }
+
+    #[test]
+    fn a_suspension_and_a_limit_keep_their_codes_and_add_their_reasons() {
+        let refusal = |cause: RefusalCause, code| ApiError::from(cause.mark(Status::new(code, ""))).refusal();
+
+        let suspended = refusal(RefusalCause::Suspended, Code::PermissionDenied);
+        let full = refusal(RefusalCause::PeopleLimit, Code::FailedPrecondition);
+
+        assert_eq!(
+            (suspended.code, suspended.reason),
+            (ErrorCode::Forbidden, Some(RefusalReason::TenantSuspended))
+        );
+        assert_eq!((full.code, full.reason), (ErrorCode::Conflict, Some(RefusalReason::PeopleLimit)));
     }
 
     #[test]

@@ -248,6 +248,14 @@ pub struct UsageQuery {
     pub format: Option<TableFormat>,
 }
 
+// Other parameters are ignored, as in 0.4.0.
+#[derive(Default, Serialize, Deserialize, IntoParams)]
+pub struct TenantsQuery {
+    /// Also return `findings`, the health of each tenant.
+    #[serde(default, deserialize_with = "flag", skip_serializing_if = "std::ops::Not::not")]
+    pub health: bool,
+}
+
 // Other parameters are ignored, as in 0.3.0.
 #[derive(Default, Serialize, Deserialize, IntoParams)]
 pub struct TenantRemovalQuery {

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use api::clients::caller::Caller;
 use api::clients::rights::Rights;
 use api::error::ApiError;
+use api::features::tenant_health;
 use api::server::routing::get;
 use askama::Template;
 use axum::Router;
@@ -92,6 +93,7 @@ struct Explained {
     decision: String,
     /// The addresses of no known person. They are explained too, because a PBX may have them.
     unknown: Vec<PresentityKey>,
+    tenant_findings: Vec<http_api::json::TenantFinding>,
     rules: Vec<String>,
     status: String,
     subscriptions: Vec<v1::ExplainedSubscription>,
@@ -110,6 +112,8 @@ pub async fn why(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
         let presentity = named(&pages, &local, presentity).await?;
         let found = pages.service.statuses.explain(caller, &watcher, &presentity, event).await?;
         let mut found = explanation(&watcher, &presentity, found);
+        found.tenant_findings =
+            tenant_health::of_users(&pages.service, caller, [&watcher, &presentity]).await;
         for address in [watcher, presentity] {
             if pages.service.people.is_unknown_address(caller, &address).await {
                 found.unknown.push(address);
@@ -190,6 +194,7 @@ fn explanation(watcher: &PresentityKey, presentity: &PresentityKey, found: v1::E
     Explained {
         decision: format!("{sees}: {because}."),
         unknown: Vec::new(),
+        tenant_findings: Vec::new(),
         rules: found.rules,
         status: if is_pending { String::new() } else { status_label(&found.status, "") },
         document: if is_pending {

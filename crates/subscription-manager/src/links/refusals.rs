@@ -67,8 +67,11 @@ fn refused(response: &Bytes) -> Option<Refusal> {
     let first_line = response.split(|byte| *byte == b'\r').next().unwrap_or_default();
     let reason = String::from_utf8_lossy(first_line.get(12..).unwrap_or_default()).into_owned();
     let message = Message::parse(response.clone(), &MessageLimits::default()).ok()?;
-    // The dispatcher repeats the request, which usually succeeds once the phone's REGISTER is stored.
-    if Unvouched::of(&message).is_some() && !enabled!(Level::DEBUG) {
+    // The dispatcher repeats the request, which usually succeeds once the phone's REGISTER is stored. At a limit it does not.
+    if Unvouched::of(&message).is_some()
+        && reason != presence_agent::PEOPLE_LIMIT_REASON
+        && !enabled!(Level::DEBUG)
+    {
         return None;
     }
     // The first Via is the dispatcher's, the second one the phone's.

@@ -74,7 +74,7 @@ impl Failure {
     /// Returns a refusal that the command decides by an answer of the API.
     pub fn refused(status: u16, error: String, hint: String) -> Failure {
         let code = ErrorCode::of_status(status);
-        Failure::Refused { status, refusal: Refusal { code, error, hint, request_id: String::new() } }
+        Failure::Refused { status, refusal: Refusal { code, error, hint, ..Refusal::default() } }
     }
 
     /// Writes the error to standard error, as text or as one line of JSON. Returns the exit status.
@@ -175,7 +175,7 @@ mod tests {
             ("`upstream` is only for a PBX that the operator enters", "leave it out", "--beside"),
         ] {
             let code = ErrorCode::of_status(403);
-            let refusal = Refusal { code, error: error.into(), hint: hint.into(), request_id: String::new() };
+            let refusal = Refusal { code, error: error.into(), hint: hint.into(), ..Refusal::default() };
 
             assert!(Failure::of_api(403, refusal).to_string().contains(remedy), "{error}");
         }

@@ -435,6 +435,7 @@ fn view_explanation(found: &Explanation, event: &str) -> String {
         found.status,
         found.handling,
     );
+    text += &super::tenant::findings_text(&found.tenant_findings);
     if found.subscriptions.is_empty() {
         text += &format!("\nThere is no subscription to the event {}.", printable(event));
         if event != "dialog" {

@@ -53,7 +53,7 @@ pub fn verdict_text(verdict: &Verdict) -> String {
     text
 }
 
-fn wrapped(label: &str, text: &str) -> String {
+pub fn wrapped(label: &str, text: &str) -> String {
     let mut lines = String::new();
     let mut line = format!("{label:LABEL$}");
     for word in printable(text).split_whitespace() {

@@ -4,14 +4,17 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use http_api::json::{DefinedIn, SetTenant, Tenant, TenantIssuer, TenantState, Tenants, UsageReport};
-use http_api::query::{AuditQuery, TableFormat, TenantRemovalQuery, UsageQuery};
+use http_api::json::{
+    DefinedIn, SetTenant, Tenant, TenantFinding, TenantIssuer, TenantState, Tenants, UsageReport,
+};
+use http_api::query::{AuditQuery, TableFormat, TenantRemovalQuery, TenantsQuery, UsageQuery};
 use http_api::routes;
 
 use super::client::Client;
 use super::failure::Failure;
+use super::status::wrapped;
 use super::table::Align::{Left, Right, Whole};
-use super::table::Table;
+use super::table::{Table, printable};
 use super::terminal::confirm;
 use super::view::{fields, or_dash};
 use super::{answer, list_flag, names, path_flag, secret};
@@ -130,6 +133,7 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write
     let all = match step {
         // A token with the role `usage` may not list the tenants.
         Step::Usage(_) => Tenants::default(),
+        Step::List => with_health(client).await?,
         _ => client.call(routes::TENANTS).await?,
     };
     match step {
@@ -202,13 +206,15 @@ pub async fn chosen(client: &Client, name: &str) -> Result<Tenant, Failure> {
     })
 }
 
-/// Shows the tenant of `--tenant` with its PBXs, connectors, tokens and latest changes.
+/// Shows the tenant of `--tenant` with its health, PBXs, connectors, tokens and latest changes.
 pub async fn status(
     client: &Client,
     tenant: &Tenant,
     as_json: bool,
     out: &mut dyn Write,
 ) -> Result<(), Failure> {
+    let tenants = with_health(client).await?;
+    let tenant = find(&tenants, &tenant.name)?;
     let pbxs = client.call(routes::PBXS).await?;
     let connectors = client.call(routes::CONNECTORS).await?;
     let tokens = client.call(routes::TOKENS).await?;
@@ -223,13 +229,34 @@ pub async fn status(
         "audit": audit.as_ref().ok().map(|audit| &audit.entries),
     });
     let parts = [
-        show(tenant),
+        health(tenant) + &show(tenant),
         crate::pbx::list(&pbxs),
         crate::connectors::list(&connectors),
         crate::stored_tokens::list(&tokens),
         audit.as_ref().map_or_else(ToString::to_string, crate::audit::view),
     ];
     answer(out, as_json, &all, |_| parts.each_ref().map(|part| part.trim_end()).join("\n\n"))
+}
+
+/// Formats each finding with its remedy.
+pub fn findings_text(findings: &[TenantFinding]) -> String {
+    findings
+        .iter()
+        .map(|finding| wrapped("problem:", &finding.text) + &wrapped("", &finding.remedy))
+        .collect()
+}
+
+async fn with_health(client: &Client) -> Result<Tenants, Failure> {
+    client.call(routes::TENANTS.query(&TenantsQuery { health: true })).await
+}
+
+/// An API server before version 0.5.0 sends no health.
+fn health(tenant: &Tenant) -> String {
+    match tenant.findings.as_deref() {
+        None => String::new(),
+        Some([]) => "No problem is known for this tenant.\n\n".to_owned(),
+        Some(findings) => findings_text(findings) + "\n",
+    }
 }
 
 async fn set_suspended(client: &Client, tenant: &Tenant, is_suspended: bool) -> Result<Tenant, Failure> {
@@ -325,7 +352,15 @@ fn list(Tenants { tenants }: &Tenants) -> String {
             or_dash(tenant.state.to_string()),
         ]);
     }
-    table.render()
+    let mut text = table.render();
+    // The findings follow the table, in which they would be cut. The table already shows a suspension.
+    for tenant in tenants.iter().filter(|tenant| tenant.state == TenantState::Active) {
+        if let Some(finding) = tenant.findings.iter().flatten().next() {
+            text += &printable(&format!("{}: {}", tenant.name, finding.text));
+            text.push('\n');
+        }
+    }
+    text
 }
 
 fn show(tenant: &Tenant) -> String {
@@ -389,6 +424,28 @@ mod tests {
     use axum::{Json, Router};
 
     use super::*;
+
+    #[test]
+    fn the_status_and_the_list_show_the_health_if_the_server_has_sent_it() {
+        let finding = TenantFinding {
+            kind: "pbx_failing".into(),
+            domain: "acme.test".into(),
+            text: "The PBX does not answer.".into(),
+            remedy: "Start it.".into(),
+        };
+        let tenant = |findings| Tenant {
+            name: "acme".into(),
+            state: TenantState::Active,
+            findings,
+            ..Tenant::default()
+        };
+        let failing = tenant(Some(vec![finding]));
+
+        assert_eq!(health(&tenant(None)), "");
+        assert!(health(&tenant(Some(Vec::new()))).starts_with("No problem"));
+        assert_eq!(health(&failing), "problem: The PBX does not answer.\n         Start it.\n\n");
+        assert!(list(&Tenants { tenants: vec![failing] }).ends_with("\nacme: The PBX does not answer.\n"));
+    }
 
     #[tokio::test]
     async fn the_chosen_tenant_is_the_named_one_among_those_that_share_its_domain() {

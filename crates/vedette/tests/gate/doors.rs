@@ -388,6 +388,7 @@ fn of_people() -> Vec<Door> {
         get("/v1/names/{name=marker-nam}", &[Name]).refusing(),
         get("/v1/names/{name=201}", &[]),
         get("/v1/tenants", &[TenantOptions]),
+        get("/v1/tenants?health=true", &[TenantOptions]),
         get("/v1/tenants/{name=acme}", &[TenantOptions]),
         get("/v1/tokens", &[TokenName]),
         get("/v1/audit?limit=0", &[AuditLog]),

@@ -8,7 +8,7 @@ use proto::v1::{CatalogueChange, PeopleLimit, Person, SetTenantRequest, Tenant, 
 use super::Tenancy;
 use crate::BadChangeKind::{Conflict, Forbidden};
 use crate::records::counts::is_counted;
-use crate::{BadChange, change, domain_of};
+use crate::{BadChange, BadChangeKind, change, domain_of};
 
 /// A tenant with a limit may have as many hidden people, and at least this number. Otherwise one tenant could fill the whole directory.
 const MIN_ROOM_FOR_HIDDEN: usize = 1_000;
@@ -71,6 +71,13 @@ impl Tenancy {
         for (name, max) in limits {
             changes.push(change(Kind::LimitPeople(PeopleLimit { domains: self.own_domains(name), max })));
         }
+    }
+
+    /// Returns whether the tenant of a domain has no room for another person.
+    pub fn is_full(&self, domain: &str) -> bool {
+        let Some(tenant) = self.options_of(domain) else { return false };
+        max_people(tenant)
+            .is_some_and(|max| self.catalogue.people_in(&self.own_domains(&tenant.name)) >= max as usize)
     }
 
     /// Records in a changed tenant which forbidden targets are the operator's. If `is_locked`, an administrator may only forbid
@@ -155,7 +162,7 @@ fn no_room(tenant: &Tenant, count: usize) -> BadChange {
     if tenant.standing() == TenantStanding::Removing {
         return super::standing::being_removed(name);
     }
-    Conflict.because(
+    BadChangeKind::PeopleLimit.because(
         format!("{name} would have {count} people, and its limit is {max_people}"),
         "remove some people, or ask the operator to raise the limit",
     )
@@ -167,6 +174,14 @@ mod tests {
     use crate::CatalogueRefusal;
     use crate::tenancy::tests::{about, person, with};
     use crate::testing::{applied, company, rights, texts};
+
+    #[test]
+    fn a_tenant_is_full_from_its_limit_on() {
+        let are_full = [2, 3, 4].map(|max| limited(max).is_full("lab.test"));
+
+        assert_eq!(are_full, [true, true, false]);
+        assert!(!company().is_full("lab.test"));
+    }
 
     #[test]
     fn a_full_tenant_takes_a_newcomer_only_for_a_leaver_and_stops_no_other_tenant() {

@@ -150,7 +150,8 @@ impl Tenancy {
 impl BadChange {
     /// Returns the refusal of every door for a domain whose tenant is suspended.
     pub fn suspended(domain: &str) -> BadChange {
-        Forbidden.because(format!("the service for {domain} is suspended"), "ask your provider to resume it")
+        crate::BadChangeKind::Suspended
+            .because(format!("the service for {domain} is suspended"), "ask your provider to resume it")
     }
 }
 

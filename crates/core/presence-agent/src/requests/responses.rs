@@ -37,6 +37,8 @@ pub(crate) enum Refusal {
     WrongCredentials,
     /// The sender's PBX vouches for phones, but not for this flow. Never answered 403, after which desk phones give up.
     Unvouched(Unvouched),
+    /// The PBX vouches for the flow, but its user is no person here, because the tenant has reached its limit of people.
+    PeopleLimit(Unvouched),
     /// The tenant of the sender or of the presentity is suspended. Not 403, so that phones return by themselves when it is resumed.
     Suspended,
     /// Denied by billing.
@@ -91,6 +93,9 @@ pub(crate) enum Refusal {
     NotServing(&'static str),
 }
 
+/// The reason phrase of [`Refusal::PeopleLimit`].
+pub const PEOPLE_LIMIT_REASON: &str = "Limit Of People Reached";
+
 impl Refusal {
     /// A 400 with this reason phrase.
     pub const fn bad(reason: &'static str) -> Refusal {
@@ -106,6 +111,7 @@ impl Refusal {
             // The same as for an unknown account, so without a reason.
             Refusal::WrongCredentials => (403, None),
             Refusal::Unvouched(_) => (480, Some("Phone Is Not Registered")),
+            Refusal::PeopleLimit(_) => (480, Some(PEOPLE_LIMIT_REASON)),
             Refusal::Suspended => (480, Some("Service Suspended")),
             Refusal::Denied { status, reason } => {
                 (*status, Some(reason.as_str()).filter(|reason| !reason.is_empty()))
@@ -218,7 +224,7 @@ pub(crate) fn refused(request: &Message, to_tag: &str, refusal: &Refusal) -> Byt
             | CommandRefusal::Register(RegisterRefused::TooMany),
         ) => response.header("Retry-After", RETRY_AFTER_LIMIT),
         Refusal::Suspended => response.header("Retry-After", RETRY_AFTER_SUSPENSION),
-        Refusal::Unvouched(next) => {
+        Refusal::Unvouched(next) | Refusal::PeopleLimit(next) => {
             response.header("Retry-After", RETRY_AFTER_UNVOUCHED).header(Unvouched::HEADER, next.name())
         }
         Refusal::Short(_) => response.header("Retry-After", RETRY_AFTER_SHORTAGE),

@@ -91,7 +91,7 @@ impl Server<'_> {
         let account = authorisation.account(question);
         log_request!(client, decision = ?authorisation.decision, reason = authorisation.reason, "Billing decided");
         if self.awaits_vouch(cx, &client, question, authorisation) {
-            return self.refuse_unvouched(cx, client, &intent);
+            return self.refuse_unentered(cx, client, &intent, question, authorisation);
         }
         let evaluated = self.senders.authenticator.evaluate(&client.request, question, authorisation);
         if let Err(refusal) = &evaluated {

@@ -114,20 +114,30 @@ impl Server<'_> {
             _ => false,
         };
         if needs_vouch {
-            self.refuse_unvouched(cx, client, intent);
+            let refusal = Refusal::Unvouched(next_step(&client, intent));
+            self.responder.refuse_stateless(cx, client, &refusal);
         } else {
             self.responder.refuse_stateless(cx, client, refusal);
         }
     }
 
-    pub(super) fn refuse_unvouched(&mut self, cx: &mut Context<'_>, client: ClientRequest, intent: &Intent) {
-        let is_single_key = matches!(intent, Intent::Subscribe(subscribe) if !subscribe.is_list() && subscribe.kind != SubscribeKind::InDialog);
-        let next = if is_single_key && Offer::of(&client.request) == Some(Offer::Upstream) {
-            Unvouched::Relay
-        } else {
-            Unvouched::Refuse
+    /// Refuses a request for which [`Self::awaits_vouch`] is true.
+    pub(super) fn refuse_unentered(
+        &mut self,
+        cx: &mut Context<'_>,
+        client: ClientRequest,
+        intent: &Intent,
+        question: &AuthorisationRequest,
+        answer: &Authorisation,
+    ) {
+        // Name the limit only to a phone with a vouch. Otherwise any sender could learn that a tenant is full.
+        let lacks_room = match &question.proof {
+            Proof::Vouched(user) => answer.is_unknown && cx.env.tenancy.is_full(user.domain()),
+            _ => false,
         };
-        self.responder.refuse_stateless(cx, client, &Refusal::Unvouched(next));
+        let next = next_step(&client, intent);
+        let refusal = if lacks_room { Refusal::PeopleLimit(next) } else { Refusal::Unvouched(next) };
+        self.responder.refuse_stateless(cx, client, &refusal);
     }
 
     /// Returns `None` if the flow has no vouch, and a challenge if its source is not proven.
@@ -154,5 +164,15 @@ impl Server<'_> {
             }
         }
         Some(Ok(Claim { account: sender.to_string(), proof: Proof::Vouched(vouches.user) }))
+    }
+}
+
+/// Returns what the dispatcher does with a request that stays without a vouch. The PBX can serve a single key itself.
+fn next_step(client: &ClientRequest, intent: &Intent) -> Unvouched {
+    let is_single_key = matches!(intent, Intent::Subscribe(subscribe) if !subscribe.is_list() && subscribe.kind != SubscribeKind::InDialog);
+    if is_single_key && Offer::of(&client.request) == Some(Offer::Upstream) {
+        Unvouched::Relay
+    } else {
+        Unvouched::Refuse
     }
 }

@@ -27,6 +27,8 @@ impl PbxApi {
     /// The same without the gate, for a decision of this server. No client may get the result.
     pub async fn with_states(&self, request: v1::ListPbxsRequest) -> Result<v1::PbxList, ApiError> {
         let found = self.managers.read::<op::ListPbxs>(request.clone());
+        // One manager searches all groups for unvouched users.
+        let request = v1::ListPbxsRequest { wants_unvouched: false, ..request };
         let (found, all) = tokio::join!(found, self.managers.each::<op::ListPbxs>(request));
         let mut found = found?;
         for pbx in found.pbxs.iter_mut().filter(|_| !all.is_empty()) {

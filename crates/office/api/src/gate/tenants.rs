@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::http::{HeaderMap, StatusCode};
 use catalogue::BadChange;
+use http_api::json::RefusalReason;
 use placement::PresentityKey;
 use proto::{Right, op};
 
@@ -29,7 +30,7 @@ impl ApiGate {
         }
         refused("rights");
         let BadChange { fault, remedy, .. } = BadChange::suspended(domain);
-        Err(ApiError::forbidden(&fault, &remedy))
+        Err(ApiError::forbidden(&fault, &remedy).with_cause(RefusalReason::TenantSuspended))
     }
 
     /// Applies the header `Vedette-Tenant`, if the request has it.

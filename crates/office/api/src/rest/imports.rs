@@ -93,7 +93,7 @@ fn refused_rows(import: &Import) -> Option<ApiError> {
 /// Takes the plan out of an import.
 fn planned(import: &mut Import, columns: Vec<SheetColumn>, preview: bool, refusal: Refusal) -> Imported {
     let counts = import.counts(preview);
-    let Refusal { code, error, hint, request_id } = refusal;
+    let Refusal { code, error, hint, request_id, .. } = refusal;
     let (disabled, missing): (Vec<_>, Vec<_>) =
         take(&mut import.absent).into_iter().partition(|person| person.is_disabled);
     let columns = columns.into_iter().map(|column| ImportedColumn {

@@ -16,6 +16,7 @@ use super::input::{JsonReply, Parameters, PresentityPath, Sent, Shared, accounts
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::features::conditions::{Conditional, Tagged, TaggedReply, revision};
+use crate::features::tenant_health;
 use crate::gate::checks::with_plus;
 
 /// The stored list that has the parking slots of a domain.
@@ -32,7 +33,9 @@ pub async fn explain(
     let presentity = service.addresses.presentity(&with_plus(&presentity))?;
     let found = service.statuses.explain(&caller, &watcher, &presentity, &event).await?;
     let sources = service.statuses.sources(&caller, &presentity).await?.sources;
+    let tenant_findings = tenant_health::of_users(&service, &caller, [&watcher, &presentity]).await;
     Ok(Json(json::Explanation {
+        tenant_findings,
         watcher: watcher.uri(),
         presentity: presentity.uri(),
         decided_by: found.decided_by.into(),

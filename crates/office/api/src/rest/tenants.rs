@@ -4,7 +4,7 @@ use axum::Json;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use http_api::json;
-use http_api::query::{TenantRemovalQuery, UsageQuery};
+use http_api::query::{TenantRemovalQuery, TenantsQuery, UsageQuery};
 use proto::{op, v1};
 
 use super::csv;
@@ -12,11 +12,21 @@ use super::input::{JsonReply, Parameters, Segments, Sent, Shared, body, paramete
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::features::conditions::{Conditional, Tagged, TaggedReply};
+use crate::features::tenant_health::HealthReport;
 
-pub async fn tenants(service: Shared, caller: Caller) -> JsonReply<json::Tenants> {
-    Ok(Json(json::Tenants {
-        tenants: service.tenants.list(&caller).await?.into_iter().map(Into::into).collect(),
-    }))
+pub async fn tenants(
+    service: Shared,
+    caller: Caller,
+    query: Parameters<TenantsQuery>,
+) -> JsonReply<json::Tenants> {
+    let TenantsQuery { health } = parameters(query, "there is `health=true`")?;
+    let all = service.tenants.list(&caller).await?;
+    let report = if health { Some(HealthReport::read(&service, &caller).await?) } else { None };
+    let tenants = all.into_iter().map(|shown| {
+        let findings = report.as_ref().map(|report| report.findings(&shown));
+        json::Tenant { findings, ..shown.into() }
+    });
+    Ok(Json(json::Tenants { tenants: tenants.collect() }))
 }
 
 pub async fn tenant(

@@ -18,6 +18,18 @@ pub struct Refusal {
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schema(required)]
     pub request_id: String,
+    /// Only for some errors whose code has several causes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub reason: Option<RefusalReason>,
+}
+
+text_enum! {
+    /// The cause of an error, where its code is too general. Later releases may add reasons.
+    RefusalReason {
+        TenantSuspended = "tenant_suspended",
+        PeopleLimit = "people_limit",
+    }
 }
 
 text_enum! {

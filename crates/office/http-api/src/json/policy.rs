@@ -101,6 +101,9 @@ pub struct Explanation {
     pub sources: Vec<super::Source>,
     /// The document that the watcher gets.
     pub document: String,
+    /// What is wrong for the tenants of the two users. Only for their administrators and the operator.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tenant_findings: Vec<super::TenantFinding>,
 }
 
 text_enum! {

@@ -41,6 +41,21 @@ pub struct Tenant {
     pub locked_targets: Vec<String>,
     #[serde(default)]
     pub login: super::TenantLogin,
+    /// Only with `health=true`: why its lamps may be dark, the most severe finding first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub findings: Option<Vec<TenantFinding>>,
+}
+
+/// One thing that is wrong for a tenant.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct TenantFinding {
+    /// Such as `pbx_failing`. The manual lists the kinds; a later release may add more.
+    pub kind: String,
+    /// Empty if the finding is about the whole tenant.
+    pub domain: String,
+    /// What is wrong, for people.
+    pub text: String,
+    pub remedy: String,
 }
 
 /// The OpenID provider of a tenant.
@@ -172,7 +187,14 @@ impl From<v1::ShownTenant> for Tenant {
             max_people: Some(tenant.max_people).filter(|max| *max > 0),
             locked_targets: tenant.operator_targets,
             login,
+            findings: None,
         }
+    }
+}
+
+impl From<verdict::TenantFinding> for TenantFinding {
+    fn from(verdict::TenantFinding { kind, domain, text, remedy }: verdict::TenantFinding) -> TenantFinding {
+        TenantFinding { kind: kind.name().to_owned(), domain, text, remedy }
     }
 }
 

@@ -5,14 +5,14 @@ use serde_json::json;
 
 use crate::json::{SetTenant, Tenant, Tenants, UsageReport};
 use crate::names::CSV;
-use crate::query::{TenantRemovalQuery, UsageQuery};
+use crate::query::{TenantRemovalQuery, TenantsQuery, UsageQuery};
 
 const TENANT_NAME: &str =
     "1 to 64 letters, digits, `-`, `_` or `.`; for a domain without a tenant that domain.";
 
 routes! {
     /// The tenants with their domains
-    TENANTS: Get "/v1/tenants", reply Tenants {
+    TENANTS: Get "/v1/tenants", query TenantsQuery, reply Tenants {
         performs(op::FindTenants::INFO);
         returns(200, "Those that the token covers.");
     }

@@ -1,6 +1,7 @@
 //! PBXs over gRPC, for the HTTP role: it knows whose token a client has, and this manager which addresses a tenant may use.
 
 mod check;
+mod unvouched;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,6 +27,7 @@ use tokio::time::Instant;
 use tonic::{Code, Request, Response, Status};
 
 use self::check::PbxChecker;
+use self::unvouched::UnvouchedUsers;
 use crate::links::integrations::{Integration, LocatedPbx};
 use crate::links::pbxs::names_in;
 use crate::links::requests::{JobRequest, PbxHealth};
@@ -36,11 +38,12 @@ use crate::writes::demo;
 pub struct PbxsService {
     link: OfficeLink,
     checker: PbxChecker,
+    unvouched: UnvouchedUsers,
 }
 
 impl Pbxs for PbxsService {
     async fn list(&self, request: Request<ListPbxsRequest>) -> Result<Response<PbxList>, Status> {
-        let ListPbxsRequest { rights, domain, .. } = request.into_inner();
+        let ListPbxsRequest { rights, domain, wants_unvouched } = request.into_inner();
         let api = self.link.api()?;
         let rights = rights.unwrap_or_default();
         let only = (!domain.is_empty()).then(|| opened(&rights, &domain)).transpose()?;
@@ -50,6 +53,8 @@ impl Pbxs for PbxsService {
         )
         .await;
         let groups: Vec<_> = groups.into_iter().flatten().collect();
+        let unvouched =
+            if wants_unvouched { self.unvouched.of(&self.link, api, &rights).await } else { Vec::new() };
         let entries = api.integrations.entries();
         let is_listed = |domain: &String| {
             // The entry of a switch names the domains of other tenants.
@@ -65,11 +70,7 @@ impl Pbxs for PbxsService {
         let pbxs = sorted.into_iter().map(|(domain, entry)| listed(api, domain, entry, &groups));
         let is_locked = api.locks_entries_for(&rights);
         let pbxs = pbxs.map(|pbx| Pbx { is_locked: is_locked && pbx.by_operator, ..pbx });
-        Ok(Response::new(PbxList {
-            pbxs: pbxs.collect(),
-            groups: api.demux.ids().len() as u32,
-            unvouched: Vec::new(),
-        }))
+        Ok(Response::new(PbxList { pbxs: pbxs.collect(), groups: api.demux.ids().len() as u32, unvouched }))
     }
 
     async fn set(&self, request: Request<SetPbxRequest>) -> Result<Response<Pbx>, Status> {
@@ -228,7 +229,7 @@ impl Pbxs for PbxsService {
 
 impl PbxsService {
     pub fn new(link: OfficeLink) -> PbxsService {
-        PbxsService { link, checker: PbxChecker::default() }
+        PbxsService { link, checker: PbxChecker::default(), unvouched: UnvouchedUsers::default() }
     }
 
     /// Returns the kind for an upstream whose settings state none: the kind that its server has had, or else the detected kind.
@@ -403,6 +404,7 @@ fn shown(settings: &PbxSettings) -> Pbx {
         kind: settings.kind.clone().unwrap_or_default(),
         sip: settings.is_subscribed().then(PbxLink::default),
         ami: settings.control_server().map(|_| PbxLink::default()),
+        is_upstream: settings.upstream,
         ..Pbx::default()
     }
 }

@@ -1,18 +1,19 @@
 //! The operator's page of one customer: usage, health, tokens and audit log, with the forms that `tenant` takes.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use api::clients::caller::{Caller, ChosenTenant};
 use api::error::ApiError;
+use api::features::tenant_health::HealthReport;
 use api::rest::tenants::usage_table;
 use api::service::ApiService;
 use askama::Template;
 use http_api::json::{self, DefinedIn, TenantState};
 use proto::v1;
+use verdict::{TenantFinding, TenantFindingKind};
 
 use super::form::{Form, answer};
-use super::{Visit, audit, connectors, link};
+use super::{Visit, audit, link};
 use crate::frame::Frame;
 use crate::view::Moment;
 use crate::visitor::{Answer, explained};
@@ -37,6 +38,7 @@ struct CustomerPage {
     /// The present month, newest first.
     days: Section<json::DailyUsage>,
     links: Section<LinkHealth>,
+    findings: Vec<json::TenantFinding>,
     tokens: Section<json::StoredToken>,
     entries: Section<(Moment, json::AuditedChange)>,
 }
@@ -59,12 +61,13 @@ pub async fn page(visit: &Visit, form: Form, tenant: json::Tenant, revision: Str
     let chosen = ChosenTenant { name: tenant.name.clone(), domains: tenant.domains.clone() };
     let caller = Caller { tenant: Some(Arc::new(chosen)), ..visit.caller().clone() };
     let domain = tenant.domains.first().cloned().unwrap_or_default();
-    let (report, links, tokens, entries) = tokio::join!(
+    let (report, health, tokens, entries) = tokio::join!(
         service.tenants.usage(&caller, v1::UsageRequest::default()),
-        links(service, &caller, &domain),
+        health(service, &caller, &tenant, &domain),
         service.credentials.tokens(&caller),
         entries(service, &caller),
     );
+    let findings = health.as_ref().map(|(findings, _)| findings.clone()).unwrap_or_default();
     let newest_tokens =
         tokens.map(|all| all.into_iter().rev().take(MAX_ROWS as usize).map(Into::into).collect());
     answer(form, |form| CustomerPage {
@@ -73,7 +76,8 @@ pub async fn page(visit: &Visit, form: Form, tenant: json::Tenant, revision: Str
         query: link("", &[("domain", &domain)]),
         max_people: tenant.max_people.map(|max| max.to_string()).unwrap_or_default(),
         days: Section::of(report.map(|report| report.usage.into_iter().rev().collect())),
-        links: Section::of(links),
+        links: Section::of(health.map(|(_, links)| links)),
+        findings,
         tokens: Section::of(newest_tokens),
         entries: Section::of(entries),
         tenant,
@@ -88,41 +92,38 @@ pub async fn usage(visit: Visit) -> Answer {
     Ok(usage_table(visit.service().tenants.usage(visit.caller(), request).await?))
 }
 
-/// Returns the domains whose PBX or connector fails, each with its mark.
-pub async fn faults(
+/// Returns the mark of a customer in the list.
+pub fn mark(finding: &TenantFinding) -> &'static str {
+    match finding.kind {
+        // The list has a column for the state.
+        TenantFindingKind::Suspended => "",
+        TenantFindingKind::PbxFailing => "Phone system fails",
+        TenantFindingKind::DeliveryFailing => "Lamps may be old",
+        TenantFindingKind::Unvouched => "Phones lack a vouch",
+        TenantFindingKind::ConnectorFailing => "Connector fails",
+        TenantFindingKind::PeopleLimit => "At the limit of people",
+    }
+}
+
+async fn health(
     service: &ApiService,
     caller: &Caller,
-) -> Result<BTreeMap<String, &'static str>, ApiError> {
-    let (pbxs, listed) = tokio::try_join!(service.pbxs.list(caller, ""), service.connectors.list(caller))?;
-    let mut faults = BTreeMap::new();
-    for connector in listed {
-        if !connector.problem.is_empty() || connector.health.as_ref().is_some_and(v1::Health::is_failing) {
-            let domains = connectors::domains_of(&connector.into());
-            faults.extend(domains.into_iter().map(|domain| (domain, "Connector fails")));
-        }
-    }
-    let failing = pbxs.pbxs.into_iter().filter(|pbx| pbx_health(pbx).is_failing());
-    faults.extend(failing.map(|pbx| (pbx.domain, "Phone system fails")));
-    Ok(faults)
-}
+    tenant: &json::Tenant,
+    domain: &str,
+) -> Result<(Vec<json::TenantFinding>, Vec<LinkHealth>), ApiError> {
+    let (tenants, report) =
+        tokio::try_join!(service.tenants.list(caller), HealthReport::read(service, caller))?;
+    // Tenants of the settings may share a domain.
+    let own = tenants.iter().find(|shown| shown.tenant.as_ref().is_some_and(|own| own.name == tenant.name));
+    let findings = own.map(|own| report.findings(own)).unwrap_or_default();
 
-fn pbx_health(pbx: &v1::Pbx) -> v1::Health {
-    let mut health = v1::Health::default();
-    pbx.sip.iter().chain(&pbx.ami).flat_map(|link| &link.health).for_each(|part| health.add(part));
-    if !pbx.problem.is_empty() {
-        health.failed(0, &pbx.problem);
-    }
-    health
-}
-
-async fn links(service: &ApiService, caller: &Caller, domain: &str) -> Result<Vec<LinkHealth>, ApiError> {
     let mut links = Vec::new();
-    for pbx in service.pbxs.list(caller, "").await?.pbxs {
-        let health = pbx_health(&pbx);
+    for pbx in &report.pbxs {
+        let health = report.healths.of_pbx(pbx);
         let path = link("/admin/pbx", &[("domain", &pbx.domain)]);
         links.push(LinkHealth { title: format!("Phone system of {}", pbx.domain), path, health });
     }
-    for v1::Connector { name, health, .. } in service.connectors.list(caller).await? {
+    for v1::Connector { name, health, .. } in report.connectors {
         let path = link("/admin/connectors", &[("name", &name), ("domain", domain)]);
         links.push(LinkHealth {
             title: format!("Connector {name}"),
@@ -130,11 +131,11 @@ async fn links(service: &ApiService, caller: &Caller, domain: &str) -> Result<Ve
             health: health.unwrap_or_default(),
         });
     }
-    for health in service.tenants.list(caller).await?.into_iter().filter_map(|shown| shown.issuer_health) {
+    for health in tenants.into_iter().filter_map(|shown| shown.issuer_health) {
         let path = link("/admin/login", &[("domain", domain)]);
         links.push(LinkHealth { title: "Single sign-on".to_owned(), path, health });
     }
-    Ok(links)
+    Ok((findings, links))
 }
 
 async fn entries(

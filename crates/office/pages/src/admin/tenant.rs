@@ -4,6 +4,7 @@
 use api::clients::caller::Caller;
 use api::error::ApiError;
 use api::features::conditions::unchanged_since;
+use api::features::tenant_health::HealthReport;
 use api::rest::input::whole;
 use askama::Template;
 use http_api::json::{self, TenantState};
@@ -42,6 +43,7 @@ struct CompanyPage {
     frame: Frame,
     form: Form,
     tenant: json::Tenant,
+    findings: Vec<json::TenantFinding>,
     /// The forbidden targets that the administrator may remove.
     own_targets: Vec<String>,
     revision: String,
@@ -52,14 +54,14 @@ impl Editor for TenantEditor {
         let name = visit.query.get("name");
         let all = visit.service().tenants.list(&for_all_tenants(visit)).await?;
         if name.is_empty() && (visit.is_operator() || all.len() != 1) {
-            return list(visit, form, all.into_iter().map(Into::into).collect()).await;
+            return list(visit, form, all).await;
         }
-        let found = all.into_iter().find_map(|shown| {
-            let stored = shown.tenant.as_ref().filter(|tenant| name.is_empty() || tenant.name == name)?;
-            let revision = stored.revision.to_string();
-            Some((json::Tenant::from(shown), revision))
-        });
-        let (mut tenant, revision) = found.ok_or_else(|| missing("customer", name))?;
+        let is_wanted = |shown: &v1::ShownTenant| {
+            shown.tenant.as_ref().is_some_and(|tenant| name.is_empty() || tenant.name == name)
+        };
+        let shown = all.into_iter().find(is_wanted).ok_or_else(|| missing("customer", name))?;
+        let revision = shown.tenant.as_ref().map_or(0, |stored| stored.revision).to_string();
+        let mut tenant = json::Tenant::from(shown.clone());
         for targets in
             [&mut tenant.forbidden_targets, &mut tenant.allowed_targets, &mut tenant.locked_targets]
         {
@@ -70,7 +72,17 @@ impl Editor for TenantEditor {
         }
         let mut own_targets = tenant.forbidden_targets.clone();
         own_targets.retain(|target| !tenant.locked_targets.contains(target));
-        answer(form, |form| CompanyPage { frame: visit.visitor.frame(), form, tenant, own_targets, revision })
+        // The forms must stay usable while the health cannot be read.
+        let report = HealthReport::read(visit.service(), visit.caller()).await;
+        let findings = report.map(|report| report.findings(&shown)).unwrap_or_default();
+        answer(form, |form| CompanyPage {
+            frame: visit.visitor.frame(),
+            form,
+            tenant,
+            findings,
+            own_targets,
+            revision,
+        })
     }
 
     async fn change(visit: &Visit, fields: &Fields) -> Result<Outcome, ApiError> {
@@ -103,24 +115,27 @@ impl Editor for TenantEditor {
     }
 }
 
-async fn list(visit: &Visit, form: Form, mut all: Vec<json::Tenant>) -> Answer {
-    let failing = customer::faults(visit.service(), &for_all_tenants(visit)).await;
-    let pbx_problem = failing.as_ref().err().map(|error| explained(error).1).unwrap_or_default();
-    let failing = failing.unwrap_or_default();
+async fn list(visit: &Visit, form: Form, all: Vec<v1::ShownTenant>) -> Answer {
+    let report = HealthReport::read(visit.service(), &for_all_tenants(visit)).await;
+    let pbx_problem = report.as_ref().err().map(|error| explained(error).1).unwrap_or_default();
+    let healths = report.map(|report| report.healths).unwrap_or_default();
+    let with_mark = |shown: v1::ShownTenant| {
+        let mark = healths.of(&shown).first().map_or("", customer::mark);
+        (json::Tenant::from(shown), mark)
+    };
+    let mut all: Vec<_> = all.into_iter().map(with_mark).collect();
     let search = visit.query.get("search");
     let word = search.to_lowercase();
-    all.retain(|tenant| {
+    all.retain(|(tenant, _)| {
         tenant.domains.iter().chain([&tenant.name]).any(|text| text.to_lowercase().contains(&word))
     });
     let left_out = all.len().saturating_sub(MAX_TENANTS);
-    let with_query = |tenant: json::Tenant| {
+    let with_query = |(tenant, mark): (json::Tenant, _)| {
         let query = link(
             "",
             &[("name", &tenant.name), ("domain", tenant.domains.first().map_or("", String::as_str))],
         );
-        let fault = tenant.domains.iter().find_map(|domain| failing.get(domain).copied());
-        let fault = fault.filter(|_| tenant.state == TenantState::Active).unwrap_or_default();
-        (tenant, query, fault)
+        (tenant, query, mark)
     };
     let tenants = all.into_iter().take(MAX_TENANTS).map(with_query).collect();
     let is_operator = visit.is_operator();

@@ -29,8 +29,9 @@ struct Lookup<T> {
 }
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
-/// The users that [`unvouched`] names for each flaw.
+/// The users that [`unvouched`] names for each domain and flaw, and in all.
 const MAX_EXAMPLES: usize = 3;
+const MAX_ALL_EXAMPLES: usize = 4_096;
 
 impl<T> VouchLookups<T> {
     pub fn start(&mut self, cx: &mut Context<'_>, address: PresentityKey, purpose: T) {
@@ -115,14 +116,18 @@ pub(crate) fn stored(cx: &Context<'_>, address: &PresentityKey) -> UserVouches {
 
 /// Returns some users of these domains whose phones are registered without a vouch. Reads all presentities.
 pub(crate) fn unvouched(cx: &Context<'_>, domains: &[String]) -> Vec<(PresentityKey, VouchFlaw)> {
-    let mut examples: Vec<(PresentityKey, VouchFlaw)> = Vec::new();
+    let mut flaws_by_domain: BTreeMap<&str, Vec<VouchFlaw>> =
+        domains.iter().map(|domain| (domain.as_str(), Vec::new())).collect();
+    let mut examples = Vec::new();
     for (user, state) in cx.shard.presentities() {
         let Some(flaw) = state.bindings.iter().find_map(|binding| binding.report.as_ref()?.vouch?.flaw)
         else {
             continue;
         };
-        let has_room = examples.iter().filter(|(_, known)| *known == flaw).count() < MAX_EXAMPLES;
-        if has_room && domains.iter().any(|domain| domain == user.domain()) {
+        let Some(flaws) = flaws_by_domain.get_mut(user.domain()) else { continue };
+        let has_room = flaws.iter().filter(|known| **known == flaw).count() < MAX_EXAMPLES;
+        if has_room && examples.len() < MAX_ALL_EXAMPLES {
+            flaws.push(flaw);
             examples.push((user.clone(), flaw));
         }
     }

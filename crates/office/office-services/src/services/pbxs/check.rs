@@ -4,12 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use metrics::counter;
 use parking_lot::Mutex;
 use pbx::CheckedPbx;
 use pbx::check::{CheckAllowance, CheckFinding, CheckVerdict, PbxAnswers, PbxResponse, lines_to_paste};
-use presence_agent::api::{ApiReply, ApiRequest};
 use proto::v1;
 use sip::PbxKind;
 use sip::remote::RemoteServer;
@@ -19,6 +17,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout, timeout_at};
 use tonic::{Code, Status};
 
+use super::unvouched;
 use crate::state::{OfficeApi, OfficeLink};
 
 pub struct PbxChecker {
@@ -59,7 +58,11 @@ impl PbxChecker {
         let kind = answers.kind(&pbx);
         let findings = answers.findings(&pbx, &api.domains()?);
         let lines = kind.map(|kind| lines_to_paste(&pbx, kind, &findings)).unwrap_or_default().into_iter();
-        let findings = findings.into_iter().chain(overridden_upstream(api, &pbx)).chain(unvouched);
+        let findings = findings
+            .into_iter()
+            .chain(overridden_upstream(api, &pbx))
+            .chain(unvouched)
+            .chain(full_tenant(api, &pbx));
         let findings = findings.map(|CheckFinding { part, verdict, text }| v1::PbxFinding {
             part: part.to_owned(),
             verdict: verdict.name().to_owned(),
@@ -206,6 +209,19 @@ fn overridden_upstream(api: &OfficeApi, pbx: &CheckedPbx) -> Option<CheckFinding
     Some(CheckFinding { part: "upstream", verdict: CheckVerdict::Warning, text })
 }
 
+/// Returns a warning if the PBX vouches, and the people of new extensions cannot be added.
+fn full_tenant(api: &OfficeApi, pbx: &CheckedPbx) -> Option<CheckFinding> {
+    let domain = &pbx.settings.domain;
+    if !pbx.settings.vouches || !api.known_catalogue().is_full(domain) {
+        return None;
+    }
+    let text = format!(
+        "{domain} has reached its limit of people, so the phones of further extensions get no lamps; remove some people, or ask the \
+         operator to raise the limit"
+    );
+    Some(CheckFinding { part: "vouches", verdict: CheckVerdict::Warning, text })
+}
+
 /// Returns a warning for each reason for which registered phones are not vouched for, with some of their users.
 async fn unvouched_phones(
     link: &OfficeLink,
@@ -217,15 +233,7 @@ async fn unvouched_phones(
     let Some(entry) = entries.pbxs.get(&pbx.settings.domain).filter(|_| pbx.settings.vouches) else {
         return Vec::new();
     };
-    let request = ApiRequest::Unvouched(entry.domains().cloned().collect());
-    let calls =
-        api.demux.ids().into_iter().map(|group| timeout_at(deadline, link.call(group, request.clone())));
-    let mut phones = Vec::new();
-    for reply in join_all(calls).await {
-        if let Ok(Ok(ApiReply::Unvouched(of_group))) = reply {
-            phones.extend(of_group);
-        }
-    }
+    let mut phones = unvouched::search(link, api, entry.domains().cloned().collect(), deadline).await;
     phones.sort_by_key(|(_, flaw)| *flaw);
     let warnings = phones.chunk_by(|one, next| one.1 == next.1).map(|alike| {
         let users: Vec<_> = alike.iter().take(MAX_UNVOUCHED).map(|(user, _)| user.as_str()).collect();
