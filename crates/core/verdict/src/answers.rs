@@ -11,6 +11,8 @@ use crate::observations::{
 };
 use crate::register::{ProcessContact, ProcessRole, ProcessSighting};
 
+const CATALOGUE: &str = "catalogue";
+
 /// The address at which a manager was asked, and its status or why it gave none.
 pub type StatusAnswer = (String, Result<NodeStatus, String>);
 
@@ -20,12 +22,14 @@ impl Observations {
             return Observations::default();
         };
         let work = Work::merged(nodes(answers).flat_map(|node| node.work.clone()));
+        // The entry of the catalogue is the view of one manager. Whether a group has a majority follows from the reports of all.
+        let failing_work = work.iter().filter(|work| work.is_failing() && work.kind != CATALOGUE);
         Observations {
             members: newest.members.iter().map(|member| observed(member, answers)).collect(),
             is_one_machine: newest.members.iter().all(is_on_loopback),
             placed: newest.holders.iter().map(|holders| (holders.group, holders.voters.clone())).collect(),
             opening_group: newest.splitting.map(|split| split.child),
-            failing_work: work.iter().filter(|work| work.is_failing()).map(failing).collect(),
+            failing_work: failing_work.map(|work| failing(work, answers)).collect(),
             is_switching_sites: newest.is_switching_sites,
             agreed_founder: nodes(answers).map(|node| node.agreed_founder).find(|founder| *founder != 0),
             has_time_jumped: work.iter().any(has_time_jumped),
@@ -59,6 +63,7 @@ fn report(node: &NodeStatus) -> ManagerReport {
     let common = ManagerReport {
         is_withdrawn: node.is_withdrawn,
         refuses_requests: node.refuses_requests,
+        lacks_catalogue: node.work.iter().any(|work| work.kind == CATALOGUE && work.is_failing()),
         diverged: node.diverged.iter().map(|pair| [pair.one, pair.other]).collect(),
         ..ManagerReport::default()
     };
@@ -154,7 +159,7 @@ fn has_time_jumped(work: &Work) -> bool {
     work.kind == "clock" && work.health.as_ref().is_some_and(|health| !health.passed_over.is_empty())
 }
 
-fn failing(work: &Work) -> FailingWork {
+fn failing(work: &Work, answers: &[StatusAnswer]) -> FailingWork {
     let Work { kind, name, .. } = work;
     let area = match kind.as_str() {
         "billing" => WorkArea::Billing,
@@ -168,5 +173,9 @@ fn failing(work: &Work) -> FailingWork {
     // One finding for each kind, however many tenants there are.
     let title = if area == WorkArea::Tenant { format!("{kind} (tenants)") } else { format!("{kind} {name}") };
     let reason = work.health.as_ref().map(|health: &Health| health.last_error.clone());
-    FailingWork { area, title: title.trim_end().to_owned(), reason: reason.unwrap_or_default() }
+    let fails = |own: &Work| own.kind == *kind && own.name == *name && own.is_failing();
+    // The work of tenants has one finding for many entries, so the observers of one entry would mislead.
+    let observing = nodes(answers).filter(|node| area != WorkArea::Tenant && node.work.iter().any(fails));
+    let observers = observing.map(|node| node.name.clone()).collect();
+    FailingWork { area, title: title.trim_end().to_owned(), reason: reason.unwrap_or_default(), observers }
 }

@@ -155,7 +155,7 @@ fn diverged(observations: &Observations, one: u64, other: u64) -> Option<Finding
     Some(FindingKind::Diverged.at(one.part(), text, remedy))
 }
 
-fn failing(FailingWork { area, title, reason }: &FailingWork) -> Finding {
+fn failing(FailingWork { area, title, reason, observers }: &FailingWork) -> Finding {
     let (kind, effect) = match area {
         WorkArea::Clock => {
             let reason = if reason.is_empty() { String::new() } else { format!(": {reason}") };
@@ -188,7 +188,10 @@ fn failing(FailingWork { area, title, reason }: &FailingWork) -> Finding {
         WorkArea::Operator => (FindingKind::WorkFailing, ""),
         WorkArea::Tenant => (FindingKind::TenantWorkFailing, ""),
     };
-    let text = format!("Work in the background is failing: {title}.{effect}");
+    let mut text = format!("Work in the background is failing: {title}.{effect}");
+    if !observers.is_empty() {
+        text += &format!(" Seen by manager {}.", words::list(observers.iter().map(String::as_str)));
+    }
     kind.at(
         ServicePart::Work(title.clone()),
         text,

@@ -71,6 +71,8 @@ pub struct ManagerReport {
     pub restriction: Option<ClusterRestriction>,
     /// The process has refused its changed settings, and runs with the former ones.
     pub has_refused_settings: bool,
+    /// The manager reaches no majority of a group that the catalogue needs. Other managers may reach that majority.
+    pub lacks_catalogue: bool,
 }
 
 /// One group, as one manager sees it.
@@ -111,6 +113,8 @@ pub struct FailingWork {
     pub title: String,
     /// A finding quotes only the reason of the clock, because other reasons may name users.
     pub reason: String,
+    /// The names of the managers at which the work fails.
+    pub observers: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,5 +1,6 @@
 //! Judges the dispatchers and API servers, by the registers of the managers of the serving site.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::findings::{ClusterVerdict, Finding, FindingKind, PhonesServed, ServicePart};
@@ -54,12 +55,28 @@ pub fn judge(observations: &Observations, verdict: &mut ClusterVerdict) {
     let mut healthy = Vec::new();
     for process in running.iter().filter(|process| !process.contact.is_leaving) {
         match cut_off(observations, process) {
-            Some(finding) => verdict.findings.push(finding),
+            Some(finding) => {
+                limit_tolerance(observations, process, verdict);
+                verdict.findings.push(finding);
+            }
             None => healthy.push(&process.contact),
         }
     }
     verdict.tolerance.dispatchers = spare_dispatchers(&healthy);
     verdict.processes = processes;
+}
+
+/// The phones of a dispatcher need one of the managers that it reaches, however many managers keep the majority.
+fn limit_tolerance(observations: &Observations, dispatcher: &ProcessSighting, verdict: &mut ClusterVerdict) {
+    let is_connected = |process: &ProcessSighting| is_same(process, dispatcher) && process.is_running();
+    let reached = observations
+        .serving_site()
+        .filter(|member| sightings(member).is_none_or(|seen| seen.iter().any(is_connected)));
+    let reached: Vec<_> = reached.filter(|member| member.report.is_some()).collect();
+    let zones: BTreeSet<_> = reached.iter().map(|member| &member.zone).collect();
+    let tolerance = &mut verdict.tolerance;
+    tolerance.managers = tolerance.managers.min(reached.len().saturating_sub(1));
+    tolerance.zones = tolerance.zones.min(zones.len().saturating_sub(1));
 }
 
 /// Only a dispatcher with the same listener can serve the phones of a failed dispatcher. Beside a shared address a dispatcher usually

@@ -221,6 +221,7 @@ fn with_an_expired_certificate_no_manager_can_fail() {
         area: WorkArea::Certificate,
         title: "certificate m1".into(),
         reason: String::new(),
+        observers: Vec::new(),
     });
 
     assert_eq!(found(&observed), ["work_failing m1"]);
@@ -250,6 +251,7 @@ fn a_manager_of_a_second_cluster_is_named() {
         area: WorkArea::Rival,
         title: "rival b1".into(),
         reason: String::new(),
+        observers: Vec::new(),
     });
 
     assert_eq!(found(&observed), ["second_cluster b1"]);
@@ -288,6 +290,7 @@ fn a_site_that_has_not_joined_after_a_promotion_is_a_fault() {
         area: WorkArea::AbsentSite,
         title: "site vienna".into(),
         reason: String::new(),
+        observers: Vec::new(),
     });
 
     assert_eq!(found(&observed), ["standby_site_down vienna"]);
@@ -353,7 +356,12 @@ fn a_wrong_clock_is_named_once_and_no_reason_of_other_work_is_quoted() {
         report(&mut observed, node).wrong_clocks = vec![("m2".into(), 7_200_000)];
     }
     for (area, title) in [(WorkArea::Clock, "clock"), (WorkArea::Billing, "billing")] {
-        observed.failing_work.push(FailingWork { area, title: title.into(), reason: "alice".into() });
+        observed.failing_work.push(FailingWork {
+            area,
+            title: title.into(),
+            reason: "alice".into(),
+            observers: Vec::new(),
+        });
     }
 
     assert_eq!(found(&observed), ["clock_wrong m2", "billing_failing billing"]);
@@ -442,6 +450,37 @@ fn one_finding_names_all_processes_that_have_refused_their_settings() {
 
     assert_eq!(found(&observed), ["settings_refused"]);
     assert!(judge(&observed).findings[0].text.contains("by d1, m2."));
+}
+
+#[test]
+fn what_one_manager_sees_is_not_said_of_the_cluster() {
+    let status = |node, kinds: &[&str]| {
+        let member = |node| proto::v1::Member { node, name: format!("m{node}"), ..Default::default() };
+        let work = |kind: &&str| proto::v1::Work { kind: (*kind).into(), failing: 1, ..Default::default() };
+        let members = (1..=3).map(member).collect();
+        let work = kinds.iter().map(work).collect();
+        (
+            String::new(),
+            Ok(proto::v1::NodeStatus { node, name: format!("m{node}"), members, work, ..Default::default() }),
+        )
+    };
+
+    let observed = Observations::of(&[status(1, &[]), status(2, &["catalogue", "billing"]), status(3, &[])]);
+
+    assert_eq!(found(&observed), ["billing_failing billing", "work_failing m2", "no_zones"]);
+    assert!(judge(&observed).findings[0].text.ends_with("Seen by manager m2."));
+}
+
+#[test]
+fn no_manager_can_fail_while_a_dispatcher_reaches_only_one() {
+    let mut observed = cluster("abc", 0);
+    dispatcher(&mut observed, 1).silent_for = LONG;
+    assert_eq!(judge(&observed).tolerance.managers, 1);
+
+    dispatcher(&mut observed, 2).silent_for = LONG;
+
+    let FailureTolerance { managers, zones, .. } = judge(&observed).tolerance;
+    assert_eq!((managers, zones), (0, 0));
 }
 
 #[test]

@@ -108,7 +108,7 @@ fn catalogue(api: &MemberApi) -> Option<Work> {
             "the catalogue has no majority: version {version} applies, and people, rules of domains, connectors and PBXs cannot be changed"
         )
     };
-    Some(WorkKind::Catalogue.work("", failing(reason)))
+    Some(WorkKind::Catalogue.work("", failing(format!("as manager {} sees it, {reason}", api.name))))
 }
 
 fn site(api: &MemberApi, declared: &[DeclaredMember]) -> Option<Work> {
