@@ -195,9 +195,16 @@ groups:
           summary: The PBX of {{ $labels.pbx }} is not reached ({{ $labels.link }}); its lamps are dark
           runbook_url: docs/monitoring.md#vedettepbxdown
       - alert: VedetteUpstreamDown
-        expr: count by (namespace, upstream) (vedette_dispatcher_upstreams_live == 0)
+        expr: count by (namespace, upstream) (vedette_dispatcher_upstreams_live{upstream=~"default|[0-9]+"} == 0)
         for: 1m
         labels: {severity: critical}
+        annotations:
+          summary: "Dispatchers in {{ $labels.namespace }} that get no answer from the upstream ({{ $labels.upstream }}): {{ $value }}; its calls get 504"
+          runbook_url: docs/monitoring.md#vedetteupstreamdown
+      - alert: VedetteUpstreamDown
+        expr: count by (namespace, upstream) (vedette_dispatcher_upstreams_live{upstream!~"default|[0-9]+"} == 0)
+        for: 1m
+        labels: {severity: warning}
         annotations:
           summary: "Dispatchers in {{ $labels.namespace }} that get no answer from the upstream ({{ $labels.upstream }}): {{ $value }}; its calls get 504"
           runbook_url: docs/monitoring.md#vedetteupstreamdown

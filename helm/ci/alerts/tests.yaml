@@ -139,6 +139,19 @@ tests:
               runbook_url: docs/monitoring.md#vedetteupstreamdown
       - {alertname: VedetteUpstreamDown, eval_time: 3m, exp_alerts: []}
 
+  - name: the PBX of one customer is a warning
+    interval: 1m
+    input_series:
+      - {series: 'vedette_dispatcher_upstreams_live{namespace="sip", pod="a", upstream="acme.test"}', values: 1 0 0 1}
+    alert_rule_test:
+      - alertname: VedetteUpstreamDown
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {namespace: sip, upstream: acme.test, severity: warning}
+            exp_annotations:
+              summary: "Dispatchers in sip that get no answer from the upstream (acme.test): 1; its calls get 504"
+              runbook_url: docs/monitoring.md#vedetteupstreamdown
+
   - name: a peer that does not answer fires
     interval: 1m
     input_series:

@@ -583,9 +583,16 @@
 +            summary: The PBX of {{ $labels.pbx }} is not reached ({{ $labels.link }}); its lamps are dark
 +            runbook_url: https://runbooks.example.com/vedette#vedettepbxdown
 +        - alert: VedetteUpstreamDown
-+          expr: count by (namespace, upstream) (vedette_dispatcher_upstreams_live == 0)
++          expr: count by (namespace, upstream) (vedette_dispatcher_upstreams_live{upstream=~"default|[0-9]+"} == 0)
 +          for: 1m
 +          labels: {severity: critical}
++          annotations:
++            summary: "Dispatchers in {{ $labels.namespace }} that get no answer from the upstream ({{ $labels.upstream }}): {{ $value }}; its calls get 504"
++            runbook_url: https://runbooks.example.com/vedette#vedetteupstreamdown
++        - alert: VedetteUpstreamDown
++          expr: count by (namespace, upstream) (vedette_dispatcher_upstreams_live{upstream!~"default|[0-9]+"} == 0)
++          for: 1m
++          labels: {severity: warning}
 +          annotations:
 +            summary: "Dispatchers in {{ $labels.namespace }} that get no answer from the upstream ({{ $labels.upstream }}): {{ $value }}; its calls get 504"
 +            runbook_url: https://runbooks.example.com/vedette#vedetteupstreamdown
