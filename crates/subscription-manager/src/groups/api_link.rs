@@ -323,6 +323,9 @@ pub fn failure(reply: ApiReply) -> Status {
         ApiReply::Denied(reason) if reason.is_empty() => {
             Status::permission_denied("the account may not do this")
         }
+        ApiReply::Denied(reason) if catalogue::BadChange::is_suspension(&reason) => {
+            RefusalCause::Suspended.mark(Status::permission_denied(reason))
+        }
         ApiReply::Denied(reason) => Status::permission_denied(reason),
         ApiReply::Unavailable(cause) => Status::unavailable(format!("{cause}; nothing was changed")),
         ApiReply::NeedsLevel(level) => RefusalCause::needs_level(level.number()),

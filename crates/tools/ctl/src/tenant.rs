@@ -356,7 +356,7 @@ fn list(Tenants { tenants }: &Tenants) -> String {
     // The findings follow the table, in which they would be cut. The table already shows a suspension.
     for tenant in tenants.iter().filter(|tenant| tenant.state == TenantState::Active) {
         if let Some(finding) = tenant.findings.iter().flatten().next() {
-            text += &printable(&format!("{}: {}", tenant.name, finding.text));
+            text += &printable(&format!("tenant {}: {}", tenant.name, finding.text));
             text.push('\n');
         }
     }
@@ -444,7 +444,9 @@ mod tests {
         assert_eq!(health(&tenant(None)), "");
         assert!(health(&tenant(Some(Vec::new()))).starts_with("No problem"));
         assert_eq!(health(&failing), "problem: The PBX does not answer.\n         Start it.\n\n");
-        assert!(list(&Tenants { tenants: vec![failing] }).ends_with("\nacme: The PBX does not answer.\n"));
+        assert!(
+            list(&Tenants { tenants: vec![failing] }).ends_with("\ntenant acme: The PBX does not answer.\n")
+        );
     }
 
     #[tokio::test]
