@@ -63,6 +63,7 @@ fn report(node: &NodeStatus) -> ManagerReport {
     let common = ManagerReport {
         is_withdrawn: node.is_withdrawn,
         refuses_requests: node.refuses_requests,
+        cannot_reach: node.cannot_reach.clone(),
         lacks_catalogue: node.work.iter().any(|work| work.kind == CATALOGUE && work.is_failing()),
         diverged: node.diverged.iter().map(|pair| [pair.one, pair.other]).collect(),
         ..ManagerReport::default()

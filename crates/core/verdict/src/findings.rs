@@ -107,6 +107,7 @@ kinds! {
     StandbySiteDown "standby_site_down" Fault,
     ManagerDown "manager_down" Fault,
     ReplicaBehind "replica_behind" Fault,
+    ManagerCutOff "manager_cut_off" Fault,
     ManagerNotServing "manager_not_serving" Fault,
     Shortage "shortage" Fault,
     StandbyDown "standby_down" Fault,
@@ -152,12 +153,15 @@ impl ClusterVerdict {
         self.faults().any(|finding| finding.part == *part)
     }
 
-    /// Returns whether a manager must not be counted towards a majority: it is down, or one of its replicas is behind.
+    /// Returns whether a manager must not be counted towards a majority: it is down or cut off, or one of its replicas is behind.
     pub fn is_missing(&self, manager: &str) -> bool {
         let part = ServicePart::Manager(manager.to_owned());
         self.faults().any(|finding| {
             finding.part == part
-                && matches!(finding.kind, FindingKind::ManagerDown | FindingKind::ReplicaBehind)
+                && matches!(
+                    finding.kind,
+                    FindingKind::ManagerDown | FindingKind::ReplicaBehind | FindingKind::ManagerCutOff
+                )
         })
     }
 }
@@ -187,6 +191,7 @@ impl FindingKind {
                 | Diverged
                 | ManagerDown
                 | ReplicaBehind
+                | ManagerCutOff
                 | ManagerNotServing
                 | StandbyDown
                 | Joining

@@ -7,6 +7,7 @@ mod answers;
 mod conditions;
 mod findings;
 mod groups;
+mod links;
 mod managers;
 mod observations;
 mod outcomes;

@@ -3,7 +3,7 @@
 use crate::findings::{ClusterVerdict, FailureTolerance, Finding, FindingKind, PhonesServed, ServicePart};
 use crate::groups::{GroupState, Leadership};
 use crate::observations::{ManagerReport, Observations, ObservedMember};
-use crate::words;
+use crate::{links, words};
 
 pub fn judge(observations: &Observations, groups: &[GroupState<'_>], verdict: &mut ClusterVerdict) {
     for member in &observations.members {
@@ -15,6 +15,12 @@ pub fn judge(observations: &Observations, groups: &[GroupState<'_>], verdict: &m
             Some(_) if member.is_standby => standby(member, groups),
             Some(report) => voter(observations, member, report, groups),
         });
+    }
+    for manager in links::cut_off_managers(observations) {
+        // A manager that is cut off from all others is also behind, and one finding is enough.
+        if !verdict.is_missing(&manager.member.name) {
+            verdict.findings.push(manager.finding());
+        }
     }
     all_refusing(observations, verdict);
     // During a switchover the standbys are the former voters, and either site can be promoted.

@@ -73,6 +73,8 @@ pub struct ManagerReport {
     pub has_refused_settings: bool,
     /// The manager reaches no majority of a group that the catalogue needs. Other managers may reach that majority.
     pub lacks_catalogue: bool,
+    /// The members that answer no probe of this manager; empty before version 0.5.0.
+    pub cannot_reach: Vec<u64>,
 }
 
 /// One group, as one manager sees it.

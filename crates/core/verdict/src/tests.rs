@@ -484,6 +484,34 @@ fn no_manager_can_fail_while_a_dispatcher_reaches_only_one() {
 }
 
 #[test]
+fn a_manager_without_links_in_both_directions_is_no_spare() {
+    let with_broken = |zones, links: &[(usize, u64)]| {
+        let mut observed = cluster(zones, 0);
+        for (from, to) in links {
+            report(&mut observed, *from).cannot_reach.push(*to);
+        }
+        (found(&observed).join(", "), judge(&observed).tolerance.managers)
+    };
+
+    assert_eq!(with_broken("abc", &[(2, 1), (2, 3)]), ("manager_cut_off m2".into(), 0));
+    assert_eq!(with_broken("abc", &[(1, 2), (3, 2)]), ("manager_cut_off m2".into(), 0));
+    assert_eq!(with_broken("abc", &[(3, 2)]), ("manager_cut_off m3".into(), 0));
+    assert_eq!(with_broken("abcde", &[(1, 2), (3, 2), (2, 4)]), ("manager_cut_off m2".into(), 1));
+}
+
+#[test]
+fn a_link_to_a_manager_that_starts_or_is_down_is_no_finding() {
+    let mut observed = cluster("abc", 0);
+    report(&mut observed, 1).cannot_reach = vec![3];
+
+    report(&mut observed, 3).is_new = true;
+    assert_eq!(found(&observed), NONE);
+
+    observed.members[2].report = None;
+    assert_eq!(found(&observed), ["manager_down m3"]);
+}
+
+#[test]
 fn the_manual_lists_every_kind_with_its_severity() {
     let manual = include_str!("../../../../docs/operations.md");
 

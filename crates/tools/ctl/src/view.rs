@@ -344,7 +344,25 @@ fn members(cluster: &ClusterStatus) -> String {
     rows.into_iter().for_each(|row| table.row(row));
     let zones = nodes(cluster).flat_map(|node| &node.members).map(|member| (&*member.zone, &*member.name));
     let versions = nodes(cluster).map(|node| (&*node.version, &*node.name));
-    table.render() + &managers_by("zone", zones) + &managers_by("version", versions)
+    table.render() + &managers_by("zone", zones) + &managers_by("version", versions) + &delays(cluster)
+}
+
+/// Formats the sync time of each manager, and the age of the oldest due NOTIFY. Managers before version 0.5.0 report neither.
+fn delays(cluster: &ClusterStatus) -> String {
+    let mut measured: Vec<_> = nodes(cluster).filter(|node| node.sync_micros > 0).collect();
+    if measured.is_empty() {
+        return String::new();
+    }
+    measured.sort_by_key(|node| &node.name);
+    let sync_time = |node: &&NodeStatus| format!("{} {:.1} ms", node.name, node.sync_micros as f64 / 1_000.0);
+    let sync_times = Vec::from_iter(measured.iter().map(sync_time)).join(", ");
+    let ages = nodes(cluster)
+        .flat_map(|node| node.groups.iter().map(|group| (group.counts.due_notify_ms, &node.name)));
+    let oldest = match ages.max() {
+        None | Some((0, _)) => "none".to_owned(),
+        Some((age_ms, manager)) => format!("{:.1} s at {manager}", age_ms as f64 / 1_000.0),
+    };
+    format!("sync time: {}\noldest due NOTIFY: {}\n", printable(&sync_times), printable(&oldest))
 }
 
 /// Formats a line with the managers for each value of a property. `managers` has pairs of a value and a name.
@@ -414,7 +432,6 @@ fn counts(cluster: &ClusterStatus, names: &Names) -> String {
         ("SUBSCRIPTIONS", Right),
         ("OWNED", Right),
         ("DIRTY", Right),
-        ("OLDEST DUE", Right),
     ];
     let mut table = Table::new(head);
     let mut by_name = Vec::from_iter(nodes(cluster));
@@ -432,9 +449,7 @@ fn counts(cluster: &ClusterStatus, names: &Names) -> String {
             sum(|counts| counts.owned),
             sum(|counts| counts.dirty),
         ];
-        let due_ms = node.groups.iter().map(|group| group.counts.due_notify_ms).max().unwrap_or(0);
-        let due = if due_ms == 0 { "-".to_owned() } else { format!("{:.1}s", due_ms as f64 / 1_000.0) };
-        table.row([names.name(node.node)].into_iter().chain(sums.map(|sum| sum.to_string())).chain([due]));
+        table.row([names.name(node.node)].into_iter().chain(sums.map(|sum| sum.to_string())));
     }
     table.render()
 }

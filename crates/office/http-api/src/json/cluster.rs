@@ -104,6 +104,9 @@ pub struct NodeStatus {
     /// The splits and moves that are planned after those in progress. Only the leader of the system group counts them.
     #[serde(default)]
     pub steps_left: u32,
+    /// The recent time of a sync of its log, in microseconds; 0 before version 0.5.0.
+    #[serde(default)]
+    pub sync_micros: u64,
 }
 
 /// The managers that hold a group, by their ids.
@@ -389,7 +392,7 @@ impl From<v1::NodeStatus> for NodeStatus {
             backs_up_record: _,
             agreed_founder: _,
             issuers: _,
-            sync_micros: _,
+            sync_micros,
             cannot_reach: _,
             without_progress: _,
             refuses_requests,
@@ -413,6 +416,7 @@ impl From<v1::NodeStatus> for NodeStatus {
             splitting: splitting.map(Into::into),
             copies,
             steps_left,
+            sync_micros,
             holders: holders.into_iter().map(Into::into).collect(),
         }
     }

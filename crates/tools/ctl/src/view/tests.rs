@@ -28,9 +28,9 @@ m3    127.0.0.1:7103  127.0.0.1:7203  away        -  -           3
 
 127.0.0.1:7103 does not answer: Connection refused (os error 111)
 
-NODE  PRESENTITIES  PUBLICATIONS  SOURCES  BINDINGS  SUBSCRIPTIONS  OWNED  DIRTY  OLDEST DUE
-m1               3             2        0         0              5      0      0           -
-m2               3             2        0         0              5      0      0           -
+NODE  PRESENTITIES  PUBLICATIONS  SOURCES  BINDINGS  SUBSCRIPTIONS  OWNED  DIRTY
+m1               3             2        0         0              5      0      0
+m2               3             2        0         0              5      0      0
 
 GROUP   NODE  ROLE      LEADER  TERM  LAST LOG  COMMITTED  APPLIED  SNAPSHOT
 system  m1    leader    m1         2        42         41       41        10
@@ -42,13 +42,15 @@ system  m2    follower  m1         2        42         41       41        10
 }
 
 #[test]
-fn status_shows_the_age_of_the_oldest_due_notify() {
+fn status_shows_the_sync_time_and_the_age_of_the_oldest_due_notify() {
     let mut manager = up(1, "leader");
     manager.status.as_mut().unwrap().groups[1].counts.due_notify_ms = 7_300;
+    manager.status.as_mut().unwrap().sync_micros = 240_400;
 
     let text = status(&ClusterStatus { managers: vec![manager], ..Default::default() });
 
-    assert!(text.contains("  7.3s\n"), "{text}");
+    assert!(text.contains("\noldest due NOTIFY: 7.3 s at m1\n"), "{text}");
+    assert!(text.contains("\nsync time: m1 240.4 ms\n"), "{text}");
 }
 
 #[test]
@@ -373,6 +375,7 @@ pub fn up(node: u64, role: &str) -> ManagerStatus {
         copies: 0,
         holders: Vec::new(),
         steps_left: 0,
+        sync_micros: 0,
         is_switching_sites: false,
         node,
         name,
