@@ -26,7 +26,8 @@ const CHALLENGE: HeaderValue = HeaderValue::from_static("Bearer realm=\"vedette\
 pub struct ApiError {
     status: StatusCode,
     code: ErrorCode,
-    cause: Option<RefusalReason>,
+    /// Boxed, because every result of the API has room for this error.
+    cause: Option<Box<RefusalReason>>,
     request_id: RequestId,
     error: String,
     hint: String,
@@ -70,7 +71,7 @@ impl ApiError {
 
     /// Adds the cause for programs. The code stays, because clients rely on it.
     pub fn with_cause(self, cause: RefusalReason) -> ApiError {
-        ApiError { cause: Some(cause), ..self }
+        ApiError { cause: Some(Box::new(cause)), ..self }
     }
 
     pub fn bad_request(error: impl Into<String>, hint: impl Into<String>) -> ApiError {
@@ -289,9 +290,9 @@ mod tests {
 
         assert_eq!(
             (suspended.code, suspended.reason),
-            (ErrorCode::Forbidden, Some(RefusalReason::TenantSuspended))
+            (ErrorCode::Forbidden, Some(RefusalReason::TenantSuspended.into()))
         );
-        assert_eq!((full.code, full.reason), (ErrorCode::Conflict, Some(RefusalReason::PeopleLimit)));
+        assert_eq!((full.code, full.reason), (ErrorCode::Conflict, Some(RefusalReason::PeopleLimit.into())));
     }
 
     #[test]

@@ -21,7 +21,7 @@ pub struct Refusal {
     /// Only for some errors whose code has several causes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
-    pub reason: Option<RefusalReason>,
+    pub reason: Option<Box<RefusalReason>>,
 }
 
 text_enum! {
