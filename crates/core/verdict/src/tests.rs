@@ -264,7 +264,12 @@ fn two_promoted_sites_get_one_and_the_same_remedy() {
         for (area, title) in
             [(WorkArea::AbsentSite, format!("site {site}")), (WorkArea::Rival, format!("rival {site}-1"))]
         {
-            observed.failing_work.push(FailingWork { area, title, reason: String::new() });
+            observed.failing_work.push(FailingWork {
+                observers: Vec::new(),
+                area,
+                title,
+                reason: String::new(),
+            });
         }
         judge(&observed).findings.into_iter().map(|finding| finding.remedy).collect()
     };
