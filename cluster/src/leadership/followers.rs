@@ -17,6 +17,9 @@ use crate::leadership::raft_role::LeaderId;
 
 /// The longest time between two appends to a current follower.
 const APPEND_EVERY: Duration = Duration::from_secs(2);
+/// Heartbeats end when no append has been answered for this long, which exceeds the time-out of an append. Heartbeats and probes pass
+/// openraft at neither end, so a leader whose openraft has stopped would otherwise lead for ever without a commit.
+const MAX_APPEND_AGE: Duration = Duration::from_secs(7);
 
 /// Report the answers, and call `tick` once in each heartbeat interval.
 #[derive(Debug)]
@@ -83,7 +86,7 @@ impl Followers {
                 continue;
             }
             due.needs_append |= !follower.is_current || now >= follower.append_sent + APPEND_EVERY;
-            if follower.takes_heartbeats {
+            if follower.takes_heartbeats && now < follower.append_sent + MAX_APPEND_AGE {
                 due.heartbeats.push(*node);
             }
         }
@@ -169,11 +172,12 @@ mod tests {
     }
 
     #[test]
-    fn heartbeats_continue_while_a_due_append_is_not_answered() {
+    fn heartbeats_outlast_a_slow_append_and_end_if_no_append_is_answered() {
         let (followers, answer) = current();
 
         assert_eq!(followers.tick(LEADER, answer.sent + APPEND_EVERY), due(&[NODE], true));
         assert_eq!(followers.tick(LEADER, answer.sent + 2 * APPEND_EVERY), due(&[NODE], true));
+        assert_eq!(followers.tick(LEADER, answer.sent + MAX_APPEND_AGE), due(&[], true));
     }
 
     #[test]

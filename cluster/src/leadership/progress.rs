@@ -19,7 +19,7 @@ use placement::NodeId;
 use tokio::time::Instant;
 
 use crate::leadership::raft_role::{LeaderId, RaftRole, Voters};
-use crate::leadership::speeds::SpeedTable;
+use crate::leadership::speeds::{BROKEN_AFTER, SpeedTable};
 use crate::planted::Planted;
 
 /// A follower that is further behind has hardly any lease: a lease lasts 4.5 ticks, and a grant may be two ticks old.
@@ -34,7 +34,7 @@ const CALM_LATENESS: u32 = 3 * LATE_TICK;
 /// A new leader does not know the hold-downs of the former leader, and would give subscriptions back before it has found a member late. So
 /// a follower whose probes show it as much slower begins with this lateness.
 const SUSPECTED_LATENESS: u32 = 10 * LATE_TICK;
-/// In ticks. The longest hold-down ends well within the 30 s after which the status must be well again.
+/// In ticks. The verdict must have no finding 30 s after a fault, so the longest hold-down is much shorter.
 const MIN_HOLD_DOWN: u32 = 20;
 const MAX_HOLD_DOWN: u32 = 160;
 /// After this many calm ticks the next hold-down is the shortest again.
@@ -75,15 +75,15 @@ pub struct LogSample {
 
 #[derive(Clone, Copy, Debug)]
 pub struct FollowerSample {
-    /// The index of the last record that it has acknowledged.
+    /// The index of the last record that the follower has acknowledged.
     pub stored: u64,
-    /// When the newest message was sent that it has answered.
+    /// When the newest message was sent that the follower has answered.
     pub answered: Option<Instant>,
-    /// It has not answered for a lease, and no slow disk explains that.
+    /// The follower has not answered for a lease, and no slow disk explains that.
     pub is_silent: bool,
-    /// Its probes reach the leader within a lease.
+    /// Probes pass between the follower and the leader within a lease.
     pub can_propose: bool,
-    /// Its commit time is much longer than that of this leader.
+    /// The follower's commit time is much longer than that of this leader.
     pub is_much_slower: bool,
 }
 
@@ -91,13 +91,13 @@ pub struct FollowerSample {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MemberPace {
     Timely,
-    /// It is behind, but so is the majority.
+    /// The member is behind, but so is the majority.
     Waiting,
-    /// It is down or cut off, and so loses its duty without this rule. A restart must not earn it a hold-down.
+    /// The member is down or cut off, and so loses its duty without this rule. A restart must not earn it a hold-down.
     Silent,
-    /// It delays the service.
+    /// The member delays the service.
     Slow,
-    /// It stops a part of the service.
+    /// The member stops a part of the service.
     Late,
 }
 
@@ -118,8 +118,12 @@ impl MemberProgress {
         self.leader.record(sample.leader);
         if self.samples.is_empty() {
             for (node, follower) in &sample.followers {
-                let lateness = if follower.is_much_slower { SUSPECTED_LATENESS } else { 0 };
-                self.followers.entry(*node).or_default().lateness = lateness;
+                let standing = self.followers.entry(*node).or_default();
+                standing.lateness = if follower.is_much_slower { SUSPECTED_LATENESS } else { 0 };
+                // The former leader has resigned. Without a hold-down it would get the group back as soon as its fault pauses.
+                if follower.is_much_slower && role.followed == Some(*node) {
+                    standing.lengthen_hold_down();
+                }
             }
         }
         self.samples.push_back(sample.log);
@@ -174,8 +178,8 @@ impl Standing {
     fn record(&mut self, pace: MemberPace) {
         self.lateness = match pace {
             MemberPace::Timely => self.lateness.saturating_sub(TIMELY_TICK),
-            MemberPace::Silent => self.lateness.saturating_sub(1),
-            MemberPace::Waiting => self.lateness,
+            // Where all disks are slow no tick is timely. Without this decay, single late ticks would add up to a hold-down without an end.
+            MemberPace::Silent | MemberPace::Waiting => self.lateness.saturating_sub(1),
             MemberPace::Slow => MAX_LATENESS.min(self.lateness + 1),
             MemberPace::Late => MAX_LATENESS.min(self.lateness + LATE_TICK),
         };
@@ -188,21 +192,31 @@ impl Standing {
             Some(ticks) => self.lost_for = Some(ticks.wrapping_add(1)),
             None if self.lateness == MAX_LATENESS => {
                 self.lost_for = Some(0);
-                self.hold_down = (2 * self.hold_down).clamp(MIN_HOLD_DOWN, MAX_HOLD_DOWN);
+                self.lengthen_hold_down();
             }
             None => {}
         }
     }
+
+    fn lengthen_hold_down(&mut self) {
+        self.hold_down = (2 * self.hold_down).clamp(MIN_HOLD_DOWN, MAX_HOLD_DOWN);
+        self.calm_ticks = 0;
+    }
 }
 
 /// Compares a leader with the fastest majority without it. If there is no such majority, the leader stays however slow it is.
-pub fn leader_pace(speeds: &SpeedTable, leader: NodeId, voters: &Voters) -> MemberPace {
+///
+/// `others_answer`: a majority without the leader answers its heartbeats.
+pub fn leader_pace(speeds: &SpeedTable, leader: NodeId, voters: &Voters, others_answer: bool) -> MemberPace {
     let own = speeds.commit_time(leader, voters);
+    let round_trip = speeds.majority_round_trip(leader, voters);
     let Some((own, others)) = own.zip(speeds.commit_time_without(leader, voters)) else {
-        return MemberPace::Timely;
+        // If only small messages pass in both directions, the others are alive and no probe brings their times.
+        let is_cut_off = others_answer && round_trip >= BROKEN_AFTER;
+        return if is_cut_off { MemberPace::Late } else { MemberPace::Timely };
     };
     // Each lease passes the leader's links twice, so slow links stop the NOTIFYs. A slow disk only delays changes, and often recovers.
-    if is_much_slower(speeds.majority_round_trip(leader, voters), others) {
+    if is_much_slower(round_trip, others) {
         MemberPace::Late
     } else if is_much_slower(own, others) {
         MemberPace::Slow
@@ -365,11 +379,50 @@ mod tests {
             for (node, sync) in [(HEALTHY, healthy), (TESTED, tested)] {
                 speeds.probe_answered(node, Some(Speed { sync, round_trips: BTreeMap::new() }), now);
             }
-            leader_pace(&speeds.table(LEADER, own, now), LEADER, &voters())
+            leader_pace(&speeds.table(LEADER, own, now), LEADER, &voters(), true)
         };
 
         assert_eq!(pace([300, 2, 2]), MemberPace::Slow);
         assert_eq!([[100, 2, 2], [500, 500, 500], [300, 2, 300]].map(pace), [MemberPace::Timely; 3]);
+    }
+
+    #[test]
+    fn a_leader_whose_probes_fail_is_late_only_while_the_others_answer_its_heartbeats() {
+        let (mut speeds, start) = (Speeds::default(), Instant::now());
+        speeds.due_probes(&[HEALTHY, TESTED].into(), start);
+        let table = speeds.table(LEADER, Duration::ZERO, start + BROKEN_AFTER);
+
+        let paces = [true, false].map(|others_answer| leader_pace(&table, LEADER, &voters(), others_answer));
+
+        assert_eq!(paces, [MemberPace::Late, MemberPace::Timely]);
+    }
+
+    #[test]
+    fn single_late_ticks_do_not_add_up_while_the_majority_is_behind_too() {
+        let mut group = TestedGroup::new();
+
+        for _ in 0..100 {
+            group.run(1, lacks_records);
+            group
+                .run(9, |sample| sample.followers.values_mut().for_each(|follower| follower.answered = None));
+        }
+
+        assert!(!group.progress.is_held_down(TESTED));
+    }
+
+    #[test]
+    fn a_leader_that_has_resigned_is_not_trusted_at_once() {
+        let mut group = TestedGroup::new();
+        group.role.leader_id = Some(LeaderId { term: 2, leader: LEADER });
+        group.role.leading_since = Some(group.log.at);
+        group.role.followed = Some(TESTED);
+        group.progress.set_role(&group.role);
+
+        group.run(1, |sample| tested(sample).is_much_slower = true);
+        group.run(MIN_HOLD_DOWN, keeps_up);
+
+        assert!(!group.progress.is_trusted(TESTED));
+        assert!(group.progress.is_trusted(HEALTHY));
     }
 
     /// A group that commits a record at each tick.

@@ -18,7 +18,7 @@ use crate::leadership::raft_role::Voters;
 /// An older answer does not count. A slow link brings an answer every 1.5 s.
 const MAX_ANSWER_AGE: Duration = Duration::from_secs(3);
 /// A link whose probes have no answer for this time is reported as broken.
-const BROKEN_AFTER: Duration = Duration::from_secs(2);
+pub const BROKEN_AFTER: Duration = Duration::from_secs(2);
 /// For a manager of 0.4.0, which reports no speed. Beside such managers only a leader with syncs above 350 ms resigns.
 const ASSUMED_SYNC: Duration = Duration::from_millis(50);
 
@@ -121,10 +121,15 @@ impl SpeedTable {
         voters.majority_at(time).map(|time| time.0)
     }
 
-    /// Returns the round trip between a node and the nearest majority. A link is as slow as its slower direction.
+    /// Returns the round trip between a node and the nearest majority.
     pub fn majority_round_trip(&self, node: NodeId, voters: &Voters) -> Duration {
-        let link = |voter| Some(Reverse(self.round_trip(node, voter).max(self.round_trip(voter, node))));
+        let link = |voter| Some(Reverse(self.link(node, voter)));
         voters.majority_at(link).map_or(Duration::ZERO, |time| time.0)
+    }
+
+    /// Returns the round trip of the slower direction between two nodes.
+    pub fn link(&self, one: NodeId, other: NodeId) -> Duration {
+        self.round_trip(one, other).max(self.round_trip(other, one))
     }
 
     /// Returns the round trip of the probes of `from`; zero if it is unknown.

@@ -1,4 +1,4 @@
-//! Measures the members of a group for the rule of progress (`leadership/progress`), and says whether this node keeps its own duties.
+//! Measures the members of a group for the rule of progress (`leadership/progress`), and decides whether this node keeps its own duties.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -30,9 +30,11 @@ impl RaftGroup {
         for node in role.members.iter().copied().filter(|node| *node != self.node()) {
             followers.insert(node, self.follower_sample(leader_id, node, &speeds, &role.voters));
         }
+        let is_answered = |voter| followers.get(&voter).is_some_and(|follower| !follower.is_silent);
+        let others_answer = role.voters.have_majority(is_answered);
         let sample = ProgressSample {
             log: LogSample { at: now, committed: log.committed(), end: log.last().map_or(0, |id| id.index) },
-            leader: leader_pace(&speeds, self.node(), &role.voters),
+            leader: leader_pace(&speeds, self.node(), &role.voters, others_answer),
             followers,
         };
         for node in state.record_progress(leader_id, &sample) {
@@ -60,19 +62,21 @@ impl RaftGroup {
         !resigns && !self.is_blocked_by_disk(&speeds, &role.voters)
     }
 
-    /// Call it at each tick at which this node does not lead. It may stand in elections again.
+    /// Lets this node stand in elections again. Call this method at each tick at which the node does not lead.
     pub(super) fn end_resignation(&self) {
         self.0.network.resigning.store(false, Ordering::Relaxed);
     }
 
-    /// Returns whether a follower would be a good leader. The limit is half of that for a resignation, or a group would move back and forth
-    /// at that limit.
+    /// Returns whether a follower would be a good leader. A follower must be twice as fast as a leader that resigns. With one limit
+    /// for both, a group would move back and forth at that limit.
     pub(super) fn is_fit_to_lead(&self, node: NodeId) -> bool {
         let voters = self.leader_state().role().voters;
         let speeds = self.speeds();
         let times = speeds.commit_time(node, &voters).zip(speeds.commit_time(self.node(), &voters));
-        let is_slow = times.is_some_and(|(its, own)| is_much_slower(its.saturating_mul(2), own));
-        !is_slow && self.leader_state().is_trusted(node)
+        let is_slow = times.is_some_and(|(follower, own)| is_much_slower(follower.saturating_mul(2), own));
+        // A follower that answers no probe has no commit time, and would otherwise count as fast.
+        let is_unreached = speeds.unreached_by(self.node()).contains(&node);
+        !is_slow && !is_unreached && self.leader_state().is_trusted(node)
     }
 
     /// Returns the followers of this leader that answer, and get no lease.
@@ -115,7 +119,7 @@ impl RaftGroup {
             answered: state.acknowledged_by(leader_id, node),
             // On a slow disk the first append of a term takes seconds, and heartbeats begin only after it. That member is not down.
             is_silent: lacks_answers && !is_slow(speeds.sync(node)),
-            can_propose: speeds.round_trip(node, self.node()) <= lease,
+            can_propose: speeds.link(node, self.node()) <= lease,
             is_much_slower: is_slow(speeds.commit_time(node, voters)),
         }
     }

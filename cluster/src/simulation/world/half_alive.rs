@@ -16,6 +16,8 @@ pub enum HalfAlive {
     AcceptsNoConnections,
     SendsOnlySmall,
     ReceivesOnlySmall,
+    /// A wrong MTU in both directions.
+    PassesOnlySmall,
     /// No host is better than another, so no duty may move.
     AllDisksSlow,
 }
@@ -58,7 +60,7 @@ const MAX_ROUND_TRIP: u64 = 200;
 const SWAP_EVERY: u64 = 50;
 
 impl HalfAlive {
-    pub const ALL: [HalfAlive; 9] = [
+    pub const ALL: [HalfAlive; 10] = [
         HalfAlive::SlowDisk,
         HalfAlive::SlowLink,
         HalfAlive::CannotSend,
@@ -67,6 +69,7 @@ impl HalfAlive {
         HalfAlive::AcceptsNoConnections,
         HalfAlive::SendsOnlySmall,
         HalfAlive::ReceivesOnlySmall,
+        HalfAlive::PassesOnlySmall,
         HalfAlive::AllDisksSlow,
     ];
 
@@ -187,6 +190,10 @@ impl World {
                 HalfAlive::AcceptsNoConnections => self.network.drop_connections(incoming),
                 HalfAlive::SendsOnlySmall => self.network.drop_large_messages(outgoing),
                 HalfAlive::ReceivesOnlySmall => self.network.drop_large_messages(incoming),
+                HalfAlive::PassesOnlySmall => {
+                    self.network.drop_large_messages(outgoing);
+                    self.network.drop_large_messages(incoming);
+                }
                 HalfAlive::AllDisksSlow => {
                     self.hosts[host].throttle_disk(delay);
                     self.hosts[other].throttle_disk(delay);
