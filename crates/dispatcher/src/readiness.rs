@@ -1,7 +1,7 @@
 //! Decides whether load balancers should send phones to this dispatcher. Pure: time is an argument.
 //!
-//! A dispatcher that reaches no manager gives its phones to the other dispatchers. But calls must not stop with the managers, so it stays
-//! ready if no other dispatcher is better off. The managers list the other dispatchers, and `tasks::other_dispatchers` asks them.
+//! A dispatcher that reaches no manager is not ready, so that its phones use the other dispatchers. But calls must not stop with the
+//! managers, so it stays ready if no other dispatcher reaches a manager either. The managers list the other dispatchers, and `tasks::other_dispatchers` asks them.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use sip::Instant;
 
-/// The contact of this dispatcher with the managers, and what the other dispatchers say about theirs.
+/// The contact of this dispatcher with the managers, and the contact that the other dispatchers report.
 #[derive(Debug, Default)]
 pub struct Readiness {
     /// The last answer of any manager to a ping, with any status.
@@ -45,7 +45,7 @@ struct OtherDispatcher {
     contact: Option<ManagerContact>,
 }
 
-/// Longer than the restart of a single manager.
+/// A single manager restarts within this time, so its restart takes no dispatcher out of service.
 const MAX_WITHOUT_MANAGER: Duration = Duration::from_secs(10);
 /// Eight pings in a row are unanswered. The other dispatchers are asked from then on, so that their answers are there in time.
 const CONTACT_LOST: Duration = Duration::from_secs(2);
@@ -64,7 +64,10 @@ impl Readiness {
     pub fn record_list(&mut self, listed: impl Iterator<Item = SocketAddr>, now: Instant) {
         for address in listed {
             if self.others.len() < MAX_OTHERS || self.others.contains_key(&address) {
-                self.others.entry(address).or_default().listed_at = now;
+                let other = self.others.entry(address).or_default();
+                other.listed_at = now;
+                // A listed dispatcher reaches a manager, so its answer during an earlier outage is outdated.
+                other.contact = other.contact.and(Some(ManagerContact::Reached));
             }
         }
         self.others.retain(|_, other| now - other.listed_at < FORGET_AFTER);
@@ -86,9 +89,9 @@ impl Readiness {
 
     pub fn record_answer(&mut self, address: SocketAddr, contact: ManagerContact) {
         let Some(other) = self.others.get_mut(&address) else { return };
-        // Ignore the silence of a dispatcher that has never answered. A firewall may separate all dispatchers, and then all of them would
-        // stop being ready when the managers fail.
-        if contact != ManagerContact::Unknown || other.contact.is_some() {
+        // Silence counts only at a dispatcher that had the managers. A firewall may separate all dispatchers, and a dispatcher may end
+        // during an outage of the managers; neither must stop the calls here.
+        if contact != ManagerContact::Unknown || other.contact == Some(ManagerContact::Reached) {
             other.contact = Some(contact);
         }
     }
@@ -161,6 +164,16 @@ mod tests {
         readiness.record_answer(address(0), Reached);
 
         readiness.record_pong(Instant(60_000));
+
+        assert!(!readiness.is_cut_off(Instant(60_000)));
+    }
+
+    #[test]
+    fn the_end_of_another_dispatcher_during_an_outage_of_the_managers_stops_no_calls() {
+        let mut readiness = listing(1);
+        readiness.record_answer(address(0), Lost);
+
+        readiness.record_answer(address(0), Unknown);
 
         assert!(!readiness.is_cut_off(Instant(60_000)));
     }
