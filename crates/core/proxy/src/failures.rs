@@ -9,8 +9,8 @@ use crate::local_addresses::LocalAddresses;
 
 /// A failure counts for this many seconds.
 const SECONDS: usize = 10;
-/// The failures of further domains are only in the sum.
-const MAX_DOMAINS: usize = 256;
+/// The failures of further domains are only in the sum. So many domains exceed the header of a ping, which is then marked as incomplete.
+pub(crate) const MAX_DOMAINS: usize = 256;
 /// A request without an answer for this long counts as failed. It is given up only after 32 s, which is too late for the status.
 const MAX_WAIT: Duration = Duration::from_secs(5);
 const SEARCH_EVERY: Duration = Duration::from_secs(1);
@@ -71,8 +71,9 @@ impl RecentFailures {
 
 impl ManagerFailures {
     pub fn record(&mut self, request: &Message, local: &LocalAddresses, now: Instant) {
-        self.total.record(now);
+        // A scanner that does not know the domains must not raise an alert.
         let Some(domain) = served_domain(request, local) else { return };
+        self.total.record(now);
         if self.by_domain.len() < MAX_DOMAINS || self.by_domain.contains_key(&domain) {
             self.by_domain.entry(domain).or_default().record(now);
         }

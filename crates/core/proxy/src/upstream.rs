@@ -16,7 +16,7 @@ use servers::{ServerList, Targets};
 use sip::{Instant, Message, RequestWriter, Scheme, Transport};
 
 use crate::branch::Key;
-use crate::failures::{RecentFailures, ServerFailures};
+use crate::failures::{MAX_DOMAINS, RecentFailures, ServerFailures};
 use crate::forward::Forwarder;
 use crate::local_addresses::LocalAddresses;
 use crate::network::ServerAddress;
@@ -125,7 +125,7 @@ impl Upstream {
         if self.is_removed() || (total.requests == 0 && !is_silent) {
             return None;
         }
-        let domains = self.served.iter().map(|domain| (domain.clone(), total)).collect();
+        let domains = self.served.iter().take(MAX_DOMAINS).map(|domain| (domain.clone(), total)).collect();
         Some(ServerFailures { upstream: Some(position), is_silent, total, domains })
     }
 

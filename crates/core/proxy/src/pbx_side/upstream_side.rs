@@ -9,7 +9,7 @@ use smallvec::SmallVec;
 
 use super::{Context, PbxSide};
 use crate::branch::Key;
-use crate::failures::served_domain;
+use crate::failures::{RecentFailures, served_domain};
 use crate::forward::{self, route_uri};
 use crate::hop::PhoneFlow;
 use crate::incoming::Request;
@@ -342,8 +342,16 @@ impl PbxSide {
         if status == 100 && method != Method::Invite {
             return;
         }
+        if method == Method::Register
+            && status == 503
+            && served_domain(response, &cx.presence.local).is_some()
+        {
+            self.upstreams[at].failures.record(now);
+        }
         if method == Method::Register && status != 503 {
             if status == 200 {
+                // An upstream that registers phones is not down, whatever it answers to others.
+                self.upstreams[at].failures = RecentFailures::default();
                 self.note_silent_path(at, response, cx.presence);
                 self.check_registered_domain(response, at, cx);
             }
@@ -483,8 +491,7 @@ impl PbxSide {
             if self.hands_back_message(key, 503, cx) {
                 continue;
             }
-            // A working PBX answers 503 to a call when a trunk is busy, and may answer 503 to scanners. Counting those would report
-            // an outage of a busy PBX all day. If the PBX is silent, its health counts all requests.
+            // A call also fails when a trunk is busy, and the requests of scanners show nothing about phones.
             if relayed.request.method() != Method::Invite
                 && served_domain(&relayed.request, &cx.presence.local).is_some()
             {

@@ -363,6 +363,21 @@ fn a_silent_upstream_is_reported_with_its_domains_until_it_answers() {
 }
 
 #[test]
+fn an_upstream_that_answers_a_register_with_503_fails_until_it_accepts_one() {
+    let (mut proxy, mut sent, server) = proxy_with_server();
+    let mut failures_after = |status: u16| {
+        let register =
+            SUBSCRIBE.replace("SUBSCRIBE", "REGISTER").replace("z9hG4bK", &format!("z9hG4bK{status}"));
+        proxy.handle_phone_message(&parse(register), &phone(), at(0), &mut sent);
+        let response = ResponseWriter::new(&parse(sent.to_servers.last().unwrap()), status).finish();
+        proxy.handle_phone_message(&parse(response), &server, at(0), &mut sent);
+        proxy.failures(at(0)).len()
+    };
+
+    assert_eq!([503, 200].map(&mut failures_after), [1, 0]);
+}
+
+#[test]
 fn an_options_for_the_dispatcher_shows_its_readiness() {
     let status = |target: &str, is_ready, pong| {
         let (mut proxy, mut sent) = (proxy(), Sent::default());
