@@ -90,7 +90,7 @@ groups:
           or vedette_manager_replicas_diverged_total unless max_over_time(vedette_manager_replicas_diverged_total[1h] offset 1h)
         labels: {severity: critical}
         annotations:
-          summary: The state of {{ $labels.pod }} differs from that of the other managers
+          summary: Manager {{ $labels.pod }} reports that two managers have different states
           runbook_url: docs/monitoring.md#vedettereplicasdiverged
       - alert: VedetteStaleWatchers
         expr: sum by (namespace) (vedette_manager_subscriptions_dirty) > 10 + 0.05 * sum by (namespace) (vedette_manager_subscriptions_owned)

@@ -505,7 +505,7 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: sip, pod: a, severity: critical}
             exp_annotations:
-              summary: The state of a differs from that of the other managers
+              summary: Manager a reports that two managers have different states
               runbook_url: docs/monitoring.md#vedettereplicasdiverged
       - alertname: VedetteNoAuthAdapter
         eval_time: 2m

@@ -195,7 +195,7 @@ fn failing(FailingWork { area, title, reason, observers }: &FailingWork) -> Find
     kind.at(
         ServicePart::Work(title.clone()),
         text,
-        "An operator sees the reason in the table WORK of `vedette ctl status`.",
+        "The reason is in the table WORK, which `vedette ctl status` prints with the operator's token.",
     )
 }
 

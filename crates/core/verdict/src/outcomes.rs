@@ -13,7 +13,7 @@ use crate::words;
 
 /// Failures in fewer of the last ten seconds are a burst, as after an election, and phones repeat those requests.
 const MIN_FAILING_SECONDS: u32 = 3;
-/// A takeover and an election together take less.
+/// A takeover with an election delays a NOTIFY by less than this time, and so is no finding.
 const MAX_NOTIFY_DELAY: Duration = Duration::from_secs(5);
 /// Each ping has the header, and a header of SIP may have 8 KiB.
 const MAX_HEADER_BYTES: usize = 6 * 1024;
@@ -49,7 +49,7 @@ pub enum RequestServer {
     Pbx,
 }
 
-/// Call this after the processes are judged.
+/// Adds the findings about requests and NOTIFYs. Reads `verdict.processes`, so the processes must be judged first.
 pub(crate) fn judge(observations: &Observations, groups: &[GroupState<'_>], verdict: &mut ClusterVerdict) {
     let mut by_server = BTreeMap::<_, Vec<_>>::new();
     for (dispatcher, failed) in failures(&verdict.processes) {
@@ -92,7 +92,7 @@ fn of_server(server: &RequestServer, reports: &[(&str, &FailedRequests)]) -> Fin
             let (kind, effect) = if reports.iter().any(|(_, failed)| failed.is_lasting()) {
                 (FindingKind::UpstreamDown, "so phones cannot register or call there")
             } else {
-                (FindingKind::UpstreamSilent, "but no phone has needed it since")
+                (FindingKind::UpstreamSilent, "but no phone has sent it a request yet")
             };
             let subject = match name.as_str() {
                 "default" => "The upstream in `dispatcher.upstream`".to_owned(),

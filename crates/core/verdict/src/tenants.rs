@@ -161,9 +161,11 @@ impl TenantFindingKind {
     }
 }
 
-/// Failed requests are left out, because the dispatchers name their domains.
+/// Leaves failed requests out if the dispatchers name all their domains, because only the tenants of those domains are affected.
 fn has_outage_of_part(verdict: &ClusterVerdict) -> bool {
-    let has_domains = |kind| matches!(kind, FindingKind::RequestsFailing | FindingKind::UpstreamDown);
+    let is_complete = are_outcomes_complete(verdict);
+    let has_domains =
+        |kind| is_complete && matches!(kind, FindingKind::RequestsFailing | FindingKind::UpstreamDown);
     verdict.findings.iter().any(|finding| finding.kind.is_outage() && !has_domains(finding.kind))
 }
 

@@ -33,17 +33,24 @@ impl ClusterApi {
         Ok(self.judged_status(caller).await?.1)
     }
 
-    /// Also returns the verdict. Asks twice if all answer and a group has no leader, because a planned handover is no fault.
-    pub async fn judged_status(&self, caller: &Caller) -> Result<(Verdict, Vec<ManagerAnswer>), ApiError> {
-        self.gate.admit::<op::Status>(caller, v1::StatusRequest {}).await?;
-        let mut managers = self.managers.status().await;
+    /// Returns the status of every manager, without a check of rights. Asks twice if all answer and a group has no leader, because a
+    /// planned handover is no fault.
+    pub(crate) async fn settled_status(&self) -> Vec<ManagerAnswer> {
+        let managers = self.managers.status().await;
         let nodes: Vec<_> = managers.iter().filter_map(|(_, answer)| answer.as_ref().ok()).collect();
         let lacks_leader =
             |node: &&v1::NodeStatus| !node.is_standby && node.groups.iter().any(|group| group.leader == 0);
-        if nodes.len() == managers.len() && nodes.iter().any(lacks_leader) {
-            tokio::time::sleep(HANDOVER).await;
-            managers = self.managers.status().await;
+        if nodes.len() < managers.len() || !nodes.iter().any(lacks_leader) {
+            return managers;
         }
+        tokio::time::sleep(HANDOVER).await;
+        self.managers.status().await
+    }
+
+    /// Also returns the verdict.
+    pub async fn judged_status(&self, caller: &Caller) -> Result<(Verdict, Vec<ManagerAnswer>), ApiError> {
+        self.gate.admit::<op::Status>(caller, v1::StatusRequest {}).await?;
+        let mut managers = self.settled_status().await;
         let mut observations = verdict::Observations::of(&managers);
         let is_operator = self.gate.access.check::<op::Vitals>(caller).is_ok();
         if !is_operator {

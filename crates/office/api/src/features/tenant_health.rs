@@ -23,15 +23,14 @@ impl HealthReport {
     pub async fn read(service: &ApiService, caller: &Caller) -> Result<HealthReport, ApiError> {
         let request = v1::ListPbxsRequest { wants_unvouched: true, ..v1::ListPbxsRequest::default() };
         let request = service.gate.admit::<op::ListPbxs>(caller, request).await?;
-        let (pbxs, connectors, nodes) = tokio::join!(
+        let (pbxs, connectors, answers) = tokio::join!(
             service.pbxs.with_states(request),
             service.connectors.list(caller),
-            service.managers.each::<op::Status>(v1::StatusRequest {}),
+            service.cluster.settled_status(),
         );
         let pbxs = pbxs?;
         let connectors = connectors?;
 
-        let answers: Vec<_> = nodes.into_iter().map(|node| (String::new(), Ok(node))).collect();
         let mut healths = TenantHealths::new(&Observations::of(&answers), &pbxs);
         for connector in connectors.iter().filter(|connector| is_failing(connector)) {
             for domain in domains_of(connector) {
