@@ -14,7 +14,7 @@ use proxy::upstream::locate::{DnsQuestion, DnsRecords};
 pub(crate) struct Fallback {
     /// The questions for SRV records of the present search.
     present: BTreeMap<DnsQuestion, SrvAnswer>,
-    /// Those of the search before it.
+    /// The same questions of the previous search.
     earlier: BTreeMap<DnsQuestion, SrvAnswer>,
     is_in_hosts_file: bool,
     guessed_since: Option<Instant>,

@@ -39,7 +39,7 @@ const MIN_PAUSE: Duration = Duration::from_secs(5);
 const MAX_PAUSE: Duration = Duration::from_secs(300);
 /// The pause after the first search that fails or finds no server. It doubles up to [`MIN_PAUSE`].
 const FIRST_RETRY: Duration = Duration::from_secs(1);
-/// For so many time-outs of a name server, the address of a name does not replace SRV records whose queries fail.
+/// Queries for SRV records must fail for this many time-outs of a name server before the default port is used.
 const SRV_PATIENCE: u32 = 8;
 
 impl Dns {

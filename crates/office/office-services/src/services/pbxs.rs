@@ -122,7 +122,7 @@ impl Pbxs for PbxsService {
         let rights = rights.unwrap_or_default();
         let api = self.link.api()?;
         let domain = opened(&rights, &domain)?;
-        // The task that does this may not have finished, and does nothing without a PBX.
+        // The background task may not have blocked all demo accounts yet, and it blocks none after the last PBX is removed.
         demo::end(&self.link).await?;
         let remove = |stored: &Bytes| {
             if stored.is_empty() {

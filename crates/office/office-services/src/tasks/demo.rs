@@ -1,4 +1,4 @@
-//! Ends the demo at the leader of the catalogue's group, by whichever door a PBX was added.
+//! Ends the demo at the leader of the catalogue's group, whether a PBX comes from the API or from the settings.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use tracing::warn;
 use crate::state::OfficeLink;
 use crate::writes::demo;
 
-/// The time to the next look at the accounts, unless the PBXs change earlier. A new leader or a failed write needs it.
+/// The time to the next look at the accounts, unless the PBXs change earlier. A new leader and a failed write get no other wake-up.
 const INTERVAL: Duration = Duration::from_secs(10);
 
 pub async fn run(link: OfficeLink) {
