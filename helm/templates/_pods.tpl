@@ -45,7 +45,7 @@ hostNetwork: true
 dnsPolicy: ClusterFirstWithHostNet
 {{- else }}
 topologySpreadConstraints:
-  {{- /* A cordoned or full node counts as a node without managers, so with DoNotSchedule a manager waits for it. A single node takes all. */}}
+  {{- /* A cordoned or full node counts as a node without managers, so with DoNotSchedule a manager waits for it. In a cluster of one node, all managers run there. */}}
   {{- $nodes := ternary "DoNotSchedule" "ScheduleAnyway" (and (eq .role "manager") (eq (include "vedette.spread" .root) "true")) }}
   {{- $selector := include "vedette.selector" (list .root .role) }}
   - {maxSkew: 1, topologyKey: topology.kubernetes.io/zone, whenUnsatisfiable: ScheduleAnyway, labelSelector: {matchLabels: {{ $selector }}}}

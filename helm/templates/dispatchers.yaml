@@ -29,7 +29,7 @@ spec:
 {{- if regexMatch "^[0-9.]+$|:" $service.address }}{{ $_ := set $spec "loadBalancerIP" $service.address }}{{ end }}
 {{- with $service.sourceRanges }}{{ $_ := set $spec "loadBalancerSourceRanges" . }}{{ end }}
 {{- else if eq $service.type "NodePort" }}
-{{- /* Dispatchers tell phones their address and port, so Kubernetes must not choose the port. */}}
+{{- /* Dispatchers advertise their address and port to phones, so Kubernetes must not choose the port. */}}
 {{- if not $service.address }}{{ fail "dispatchers.service.address is empty, but with NodePort phones need it: set it to the address or name at which they reach the nodes" }}{{ end }}
 {{- range ternary (list "sip") (list "sip" "tls" "wss") (empty $own.phoneTls) }}
 {{- if not (get ($own.ports | default dict) .) }}{{ fail (printf "dispatchers.ports.%s is not set, but with NodePort it is the port on the nodes: set it, usually from 30000 to 32767" .) }}{{ end }}
