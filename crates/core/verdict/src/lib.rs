@@ -5,6 +5,7 @@
 
 mod answers;
 mod conditions;
+mod failed_requests;
 mod findings;
 mod groups;
 mod links;
@@ -19,6 +20,7 @@ mod tests;
 mod words;
 
 pub use answers::StatusAnswer;
+pub use failed_requests::{FailedRequests, RequestOutcomes, RequestServer};
 pub use findings::{
     ClusterVerdict, FailureTolerance, Finding, FindingKind, FindingSeverity, PhonesServed, ServicePart,
 };
@@ -26,7 +28,6 @@ pub use observations::{
     ClusterRestriction, FailingWork, GroupReport, ManagerReport, Observations, ObservedMember,
     ScarceResource, WorkArea,
 };
-pub use outcomes::{FailedRequests, RequestOutcomes, RequestServer};
 pub use register::{ProcessContact, ProcessRegister, ProcessRole, ProcessSighting};
 pub use tenants::{TenantFinding, TenantFindingKind, TenantHealths};
 pub use words::rounded_duration;

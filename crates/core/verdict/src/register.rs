@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::outcomes::RequestOutcomes;
+use crate::failed_requests::RequestOutcomes;
 
 /// A process without contact for longer is down. Dispatchers and API servers make contact at least once a second.
 pub(crate) const MAX_SILENCE: Duration = Duration::from_secs(5);

@@ -7,9 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use proto::v1::{self, TenantStanding};
 
+use crate::failed_requests::{FailedRequests, RequestServer};
 use crate::findings::{ClusterVerdict, FindingKind};
 use crate::observations::Observations;
-use crate::outcomes::{self, FailedRequests, RequestServer};
+use crate::outcomes;
 
 /// What is known about all domains, from which the health of each tenant follows.
 #[derive(Debug, Default)]

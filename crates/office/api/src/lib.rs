@@ -10,6 +10,7 @@
 //! |---|---|
 //! | `rest`, `xcap`, `grpc` | the doors, which only translate |
 //! | `follow` | follows the states of people, for streams and pages |
+//! | `tenant_health` | the health of tenants, from several features |
 //! | `service` | the list of the parts that the doors share |
 //! | `features` | the operations, a type for each feature |
 //! | `gate` | identifies a client, reads its addresses, and decides its rights |
@@ -33,4 +34,5 @@ pub mod refusals;
 pub mod rest;
 pub mod server;
 pub mod service;
+pub mod tenant_health;
 pub mod xcap;

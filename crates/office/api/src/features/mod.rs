@@ -16,5 +16,4 @@ pub mod people;
 pub mod statuses;
 pub mod streams;
 pub mod support;
-pub mod tenant_health;
 pub mod tenants;

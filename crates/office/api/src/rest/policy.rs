@@ -16,8 +16,8 @@ use super::input::{JsonReply, Parameters, PresentityPath, Sent, Shared, accounts
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::features::conditions::{Conditional, Tagged, TaggedReply, revision};
-use crate::features::tenant_health;
 use crate::gate::checks::with_plus;
+use crate::tenant_health;
 
 /// The stored list that has the parking slots of a domain.
 pub const PARKING: &str = "parking";

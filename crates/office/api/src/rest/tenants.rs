@@ -12,7 +12,7 @@ use super::input::{JsonReply, Parameters, Segments, Sent, Shared, body, paramete
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::features::conditions::{Conditional, Tagged, TaggedReply};
-use crate::features::tenant_health::HealthReport;
+use crate::tenant_health::HealthReport;
 
 pub async fn tenants(
     service: Shared,

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use api::clients::caller::{Caller, ChosenTenant};
 use api::error::ApiError;
-use api::features::tenant_health::HealthReport;
 use api::rest::tenants::usage_table;
 use api::service::ApiService;
+use api::tenant_health::HealthReport;
 use askama::Template;
 use http_api::json::{self, DefinedIn, TenantState};
 use proto::v1;

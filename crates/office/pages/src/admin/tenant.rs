@@ -4,8 +4,8 @@
 use api::clients::caller::Caller;
 use api::error::ApiError;
 use api::features::conditions::unchanged_since;
-use api::features::tenant_health::HealthReport;
 use api::rest::input::whole;
+use api::tenant_health::HealthReport;
 use askama::Template;
 use http_api::json::{self, TenantState};
 use proto::{Precondition, v1};
