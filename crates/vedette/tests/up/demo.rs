@@ -47,6 +47,9 @@ fn a_pbx_ends_the_demo_accounts_and_their_subscriptions_until_they_have_other_pa
 fn the_demo_accounts_stay_closed_after_the_last_pbx_is_removed() {
     let server = VEDETTE.up(&["--managers", "1"]);
     let pbx = silent_pbx();
+    until("the status knows the demo", || {
+        server.try_ctl(&["--json", "status"]).is_ok_and(|status| status.contains("\"demo\""))
+    });
     let mut add = server.ctl_command();
     let added = add.args(["pbx", "add", "vedette.test", &address(&pbx), "--force"]).output().unwrap();
     assert!(String::from_utf8_lossy(&added.stderr).contains("ends the demo accounts"), "{added:?}");

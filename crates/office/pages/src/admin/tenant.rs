@@ -31,7 +31,7 @@ struct TenantsPage<'a> {
     is_operator: bool,
     search: &'a str,
     /// Each with the query of its page, and with what fails.
-    tenants: Vec<(json::Tenant, String, &'static str)>,
+    tenants: Vec<(json::Tenant, String, Vec<&'static str>)>,
     left_out: usize,
     /// Why the health of the PBXs is unknown; empty if it was read.
     pbx_problem: String,
@@ -119,23 +119,26 @@ async fn list(visit: &Visit, form: Form, all: Vec<v1::ShownTenant>) -> Answer {
     let report = HealthReport::read(visit.service(), &for_all_tenants(visit)).await;
     let pbx_problem = report.as_ref().err().map(|error| explained(error).1).unwrap_or_default();
     let healths = report.map(|report| report.healths).unwrap_or_default();
-    let with_mark = |shown: v1::ShownTenant| {
-        let mark = healths.of(&shown).first().map_or("", customer::mark);
-        (json::Tenant::from(shown), mark)
+    let with_marks = |shown: v1::ShownTenant| {
+        // Show all marks, because an outage of the service would otherwise hide the customer's own faults.
+        let mut marks: Vec<_> =
+            healths.of(&shown).iter().map(customer::mark).filter(|mark| !mark.is_empty()).collect();
+        marks.dedup();
+        (json::Tenant::from(shown), marks)
     };
-    let mut all: Vec<_> = all.into_iter().map(with_mark).collect();
+    let mut all: Vec<_> = all.into_iter().map(with_marks).collect();
     let search = visit.query.get("search");
     let word = search.to_lowercase();
     all.retain(|(tenant, _)| {
         tenant.domains.iter().chain([&tenant.name]).any(|text| text.to_lowercase().contains(&word))
     });
     let left_out = all.len().saturating_sub(MAX_TENANTS);
-    let with_query = |(tenant, mark): (json::Tenant, _)| {
+    let with_query = |(tenant, marks): (json::Tenant, _)| {
         let query = link(
             "",
             &[("name", &tenant.name), ("domain", tenant.domains.first().map_or("", String::as_str))],
         );
-        (tenant, query, mark)
+        (tenant, query, marks)
     };
     let tenants = all.into_iter().take(MAX_TENANTS).map(with_query).collect();
     let is_operator = visit.is_operator();
