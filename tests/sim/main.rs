@@ -124,6 +124,14 @@ fn every_seed_keeps_the_invariants_beside_an_owner_that_stays_slow() {
     assert!(broken.is_empty(), "seeds {broken:?} violate an invariant");
 }
 
+/// In this seed billing blocks a watcher and fails, and a split moves the subscription before billing answers again.
+#[test]
+fn a_block_by_billing_reaches_a_subscription_that_a_split_moves() {
+    let run = world::run(2692, Options { has_slow_owner: true, ..Options::default() });
+
+    assert_eq!(run.violation.map(|violation| violation.to_string()), None);
+}
+
 /// In this seed an owner restores a snapshot with a new epoch, and the presentity changes before the scan has ended.
 #[test]
 fn a_notify_directly_after_a_snapshot_has_a_cseq_of_the_new_epoch() {

@@ -14,6 +14,7 @@ use crate::context::pending::{AfterAdmission, AuthorisationPurpose};
 use crate::driver::Input;
 use crate::exchange::ToRouter;
 use crate::features::quotas::AccountCounts;
+use crate::notifier::OpenRechecks;
 use crate::shard::{CommandRefusal, Shard, ShardSnapshot, SubscriptionId};
 use crate::values::Now;
 
@@ -23,6 +24,7 @@ pub struct Inheritance {
     shard: Shard,
     /// The subscriptions whose watchers lacked the newest state at the split.
     dirty: Vec<SubscriptionId>,
+    rechecks: OpenRechecks,
 }
 
 /// The requests that wait for the state, the leader and the lists of a new group.
@@ -55,20 +57,22 @@ impl Agent {
         }
         let shard = self.shard.split(split, self.status.applied);
         let dirty = self.notifier.dirty().filter(|id| self.shard.has_moved(id.slot())).collect();
+        let rechecks = self.notifier.rechecks().open(now.monotonic);
         self.account_counts = AccountCounts::default();
         // A job would take the missing state of a moved user for a change.
         self.jobs.restart(&mut context!(self, now));
         self.follow_moved(now);
         self.begin_feed(ToRouter::Publish, Some(split.child), now);
         self.finish_input(now);
-        Inheritance { shard, dirty }
+        Inheritance { shard, dirty, rechecks }
     }
 
     /// Takes the first state of a new group, in place of a snapshot.
     pub fn inherit(&mut self, inheritance: Inheritance, now: Now) {
-        let Inheritance { shard, dirty } = inheritance;
+        let Inheritance { shard, dirty, rechecks } = inheritance;
         let index = shard.born_at();
         self.notifier.scan_first(dirty);
+        self.notifier.rechecks_mut().inherit(rechecks, now.monotonic);
         self.replace(Ok(shard), index, now);
     }
 

@@ -38,7 +38,7 @@ use presence::position::Position;
 use presence::time::Timestamp;
 use proto::v1;
 use proto::v1::command::Kind;
-pub(crate) use recheck_queue::RecheckQueue;
+pub(crate) use recheck_queue::{OpenRechecks, RecheckQueue};
 use sip::transaction::{ClientOutput, ClientTransactions, Completed};
 use sip::{Instant, Message};
 pub(crate) use watchers::ListWatchers;
@@ -164,6 +164,10 @@ impl Notifier {
 
     pub fn rechecks(&self) -> &RecheckQueue {
         &self.rechecks
+    }
+
+    pub fn rechecks_mut(&mut self) -> &mut RecheckQueue {
+        &mut self.rechecks
     }
 
     /// Records the time of an applied entry.

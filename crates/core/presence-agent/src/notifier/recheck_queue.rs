@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::time::Duration;
 
+use placement::PresentityKey;
 use sip::Instant;
 
 use crate::auth::Invalidated;
@@ -34,6 +35,14 @@ pub(crate) struct RecheckQueue {
     walk_again: bool,
     /// The pause after billing did not answer.
     not_before: Instant,
+}
+
+/// What is left to check at a split, for the new group. It has no times, because each agent has a clock of its own.
+#[derive(Debug)]
+pub(crate) struct OpenRechecks {
+    reports: Vec<Invalidated>,
+    due: BTreeSet<SubscriptionId>,
+    to_deactivate: BTreeSet<SubscriptionId>,
 }
 
 /// A walk over all subscriptions that this node owns.
@@ -109,6 +118,30 @@ impl RecheckQueue {
         } else if !self.reported.is_empty() {
             subscriptions.for_each(|(id, watcher)| self.schedule(id, watcher, now));
         }
+    }
+
+    /// Returns the reports that still have effect, and the subscriptions that wait.
+    pub fn open(&self, now: Instant) -> OpenRechecks {
+        let is_recent = |report: &Report| now - report.at < Self::LATELY;
+        let recent = self.reported.iter().filter(|(_, report)| is_recent(report));
+        let accounts = recent.map(|(account, _)| PresentityKey::restored(account));
+        let mut reports = vec![Invalidated::Accounts(accounts.collect())];
+        let pace = self.walk.map(|walk| walk.pace);
+        if self.all.as_ref().is_some_and(is_recent) || matches!(pace, Some(Pace::Fast)) {
+            reports.push(Invalidated::All);
+        } else if pace.is_some() {
+            reports.push(Invalidated::Gap);
+        }
+        OpenRechecks { reports, due: self.due.clone(), to_deactivate: self.to_deactivate.clone() }
+    }
+
+    /// Continues the work of the parent of a split. Billing reports a change once, so a blocked watcher would otherwise stay subscribed.
+    pub fn inherit(&mut self, open: OpenRechecks, now: Instant) {
+        for invalidated in &open.reports {
+            self.report(invalidated, now);
+        }
+        self.due.extend(open.due);
+        self.to_deactivate.extend(open.to_deactivate);
     }
 
     pub fn is_empty(&self) -> bool {
