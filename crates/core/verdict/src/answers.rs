@@ -64,7 +64,6 @@ fn report(node: &NodeStatus) -> ManagerReport {
         is_withdrawn: node.is_withdrawn,
         refuses_requests: node.refuses_requests,
         cannot_reach: node.cannot_reach.clone(),
-        lacks_catalogue: node.work.iter().any(|work| work.kind == CATALOGUE && work.is_failing()),
         diverged: node.diverged.iter().map(|pair| [pair.one, pair.other]).collect(),
         ..ManagerReport::default()
     };
@@ -80,7 +79,6 @@ fn report(node: &NodeStatus) -> ManagerReport {
         processes: Some(dispatchers.chain(api_servers).collect()),
         is_new: observed.is_new,
         has_refused_settings: observed.has_refused_settings,
-        recent_refusals: observed.recent_refusals,
         is_disk_low: observed.is_disk_low,
         shortage: if observed.lacks_disk {
             Some(ScarceResource::Disk)

@@ -17,15 +17,9 @@ pub fn judge(observations: &Observations, verdict: &mut ClusterVerdict) {
         verdict.tolerance.managers = 0;
         verdict.tolerance.zones = 0;
     }
-    let mut dispatchers = verdict.processes.iter().filter(|process| process.is_running_dispatcher());
-    let lacks_outcomes = dispatchers.any(|process| process.contact.outcomes.is_none());
     let findings = &mut verdict.findings;
     for (member, report) in observations.reports() {
         findings.extend(resources(member, report));
-        // A dispatcher repeats a refused request at another manager, so only its outcomes show whether phones were affected.
-        if lacks_outcomes {
-            findings.extend(refusals(member, report));
-        }
         findings.extend(report.restriction.map(restricted));
         findings.extend(report.wrong_clocks.iter().map(|(name, ahead)| wrong_clock(name, *ahead)));
         for [one, other] in &report.diverged {
@@ -89,20 +83,6 @@ fn resources(member: &ObservedMember, report: &ManagerReport) -> Option<Finding>
         None => return None,
     };
     Some(kind.at(member.part(), format!("Manager {} {state}.", member.name), remedy))
-}
-
-fn refusals(member: &ObservedMember, report: &ManagerReport) -> Option<Finding> {
-    let requests = match report.recent_refusals {
-        0 => return None,
-        1 => "1 request".to_owned(),
-        count => format!("{count} requests"),
-    };
-    let text = format!("Manager {} answered {requests} with 503 in the last minute.", member.name);
-    Some(FindingKind::RecentRefusals.at(
-        member.part(),
-        text,
-        "If this lasts, look for a limit or for overload in its log.",
-    ))
 }
 
 fn refused_settings(observations: &Observations, processes: &[ProcessSighting]) -> Option<Finding> {

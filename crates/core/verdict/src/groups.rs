@@ -137,24 +137,16 @@ impl<'a> GroupState<'a> {
         GroupState { group, leadership, voters, observations }
     }
 
+    /// An election is no finding. If phones notice it, their requests fail, or it lasts so long that the group counts as lost.
     fn finding(&self) -> Option<Finding> {
+        let Leadership::Lost(time) = self.leadership else { return None };
         let part = ServicePart::Group(self.group);
         let subject = if self.group == 0 {
             "The system group, which lists the managers,".to_owned()
         } else {
             format!("Group {} of the users", self.group)
         };
-        let time = match self.leadership {
-            Leadership::Led(_) => return None,
-            Leadership::Election => {
-                return Some(FindingKind::Election.at(
-                    part,
-                    format!("{subject} is passing to another manager."),
-                    "Requests wait for up to 3 seconds.",
-                ));
-            }
-            Leadership::Lost(time) => words::lasting(time),
-        };
+        let time = words::lasting(time);
         let names = words::list(self.voting_members().map(|member| member.name.as_str()));
         let verb = if time.is_empty() { "is" } else { "has been" };
         let all = self.voters.len();

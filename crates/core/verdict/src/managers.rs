@@ -148,16 +148,6 @@ fn voter(
             "Unless it is starting or stopping, read its log.",
         ));
     }
-    if report.lacks_catalogue && has_leaders {
-        let text = format!(
-            "Manager {name} has lost contact with a group of the catalogue. That group has a majority, so the other managers can change people."
-        );
-        return Some(FindingKind::WorkFailing.at(
-            member.part(),
-            text,
-            "Check its disk, its network and its log.",
-        ));
-    }
     None
 }
 

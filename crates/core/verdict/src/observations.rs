@@ -59,8 +59,6 @@ pub struct ManagerReport {
     pub processes: Option<Vec<ProcessSighting>>,
     /// The manager has served for only some seconds, so a dispatcher may not have connected yet.
     pub is_new: bool,
-    /// Responses with 503 in the last minute.
-    pub recent_refusals: u64,
     pub is_disk_low: bool,
     /// The manager refuses new state for lack of this resource.
     pub shortage: Option<ScarceResource>,
@@ -71,8 +69,6 @@ pub struct ManagerReport {
     pub restriction: Option<ClusterRestriction>,
     /// The process has refused its changed settings, and runs with the former ones.
     pub has_refused_settings: bool,
-    /// The manager reaches no majority of a group that the catalogue needs. Other managers may reach that majority.
-    pub lacks_catalogue: bool,
     /// The members that answer no probe of this manager; empty before version 0.5.0.
     pub cannot_reach: Vec<u64>,
 }

@@ -121,7 +121,7 @@ fn an_election_becomes_an_outage_although_one_manager_keeps_restarting() {
         judge(&observed)
     };
 
-    assert!(without_leader([1, 1, 1]).is_well());
+    assert_eq!(without_leader([1, 1, 1]).findings, []);
     assert!(without_leader([1, 1, 300]).is_missing("m3"));
     let verdict = without_leader([1, 300, 300]);
     assert_eq!(verdict.served, PhonesServed::Partly);
@@ -435,19 +435,6 @@ fn an_overdue_notify_is_an_outage_unless_its_manager_is_behind() {
 }
 
 #[test]
-fn the_refusals_of_a_manager_count_only_beside_a_dispatcher_without_outcomes() {
-    let mut observed = cluster("a", 0);
-    report(&mut observed, 1).recent_refusals = 9;
-    assert_eq!(found(&observed), ["recent_refusals m1", "few_managers"]);
-
-    for process in report(&mut observed, 1).processes.iter_mut().flatten() {
-        process.contact.outcomes = Some(RequestOutcomes::default());
-    }
-
-    assert_eq!(found(&observed), ["few_managers"]);
-}
-
-#[test]
 fn one_finding_names_all_processes_that_have_refused_their_settings() {
     let mut observed = cluster("abc", 0);
     report(&mut observed, 2).has_refused_settings = true;
@@ -472,7 +459,7 @@ fn what_one_manager_sees_is_not_said_of_the_cluster() {
 
     let observed = Observations::of(&[status(1, &[]), status(2, &["catalogue", "billing"]), status(3, &[])]);
 
-    assert_eq!(found(&observed), ["billing_failing billing", "work_failing m2", "no_zones"]);
+    assert_eq!(found(&observed), ["billing_failing billing", "no_zones"]);
     assert!(judge(&observed).findings[0].text.ends_with("Seen by manager m2."));
 }
 
