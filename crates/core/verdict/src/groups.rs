@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::findings::{ClusterVerdict, Finding, FindingKind, PhonesServed, ServicePart};
 use crate::observations::{GroupReport, Observations, ObservedMember};
-use crate::{links, words};
+use crate::{half_alive, words};
 
 /// Dispatchers keep a request for this time, so phones do not notice a shorter election.
 const MAX_ELECTION: Duration = Duration::from_secs(3);
@@ -57,7 +57,7 @@ pub fn judge(observations: &Observations, groups: &[GroupState<'_>], verdict: &m
         verdict.served = if serves_some { PhonesServed::Partly } else { PhonesServed::No };
     }
     let cut_off: Vec<_> =
-        links::cut_off_managers(observations).iter().map(|manager| manager.member.node).collect();
+        half_alive::cut_off_managers(observations).iter().map(|manager| manager.member.node).collect();
     verdict.tolerance.managers = groups.iter().map(|state| state.spare_replicas(&cut_off)).min().unwrap_or(0);
     verdict.tolerance.zones = groups.iter().map(|state| state.spare_zones(&cut_off)).min().unwrap_or(0);
     verdict.findings.extend(layout(observations, groups));

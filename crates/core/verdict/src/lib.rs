@@ -8,7 +8,7 @@ mod conditions;
 mod failed_requests;
 mod findings;
 mod groups;
-mod links;
+mod half_alive;
 mod managers;
 mod observations;
 mod outcomes;

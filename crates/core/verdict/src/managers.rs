@@ -3,7 +3,7 @@
 use crate::findings::{ClusterVerdict, FailureTolerance, Finding, FindingKind, PhonesServed, ServicePart};
 use crate::groups::{GroupState, Leadership};
 use crate::observations::{ManagerReport, Observations, ObservedMember};
-use crate::{links, words};
+use crate::{half_alive, words};
 
 pub fn judge(observations: &Observations, groups: &[GroupState<'_>], verdict: &mut ClusterVerdict) {
     for member in &observations.members {
@@ -16,7 +16,7 @@ pub fn judge(observations: &Observations, groups: &[GroupState<'_>], verdict: &m
             Some(report) => voter(observations, member, report, groups),
         });
     }
-    for manager in links::cut_off_managers(observations) {
+    for manager in half_alive::cut_off_managers(observations) {
         // A manager that is cut off from all others is also behind, and one finding is enough.
         if !verdict.is_missing(&manager.member.name) {
             verdict.findings.push(manager.finding());
