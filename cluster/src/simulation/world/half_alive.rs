@@ -144,6 +144,10 @@ impl World {
             self.check_duties_are_lost(case)?;
         }
 
+        if case.must_lose_duties() && !self.is_standby(case.host) {
+            self.check_is_named(case.host)?;
+        }
+
         let second = if after.0 == case.host { healthy[0] } else { after.0 };
         self.fail_beside(case, second)?;
 

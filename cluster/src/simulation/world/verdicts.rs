@@ -80,6 +80,19 @@ impl World {
         Ok(())
     }
 
+    /// Checks that the latest verdict names a half-alive host, and counts on it for no further failure.
+    pub(super) fn check_is_named(&self, host: usize) -> Result<(), String> {
+        let verdict = &self.verdicts.samples.back().ok_or("there is no verdict")?.verdict;
+        if !verdict.names(&ServicePart::Manager(self.hosts[host].name().to_owned())) {
+            return Err(format!("the verdict does not name the half-alive host: {:?}", verdict.findings));
+        }
+        let healthy = self.voting_hosts().len() - 1;
+        if 2 * healthy.saturating_sub(verdict.tolerance.managers) <= healthy + 1 {
+            return Err("the verdict counts a half-alive host as a spare".to_owned());
+        }
+        Ok(())
+    }
+
     /// Returns the first fault of the latest verdict. In most runs the clock of the first host stays wrong, and that does not count.
     fn complaint(&self) -> Option<String> {
         let has_wrong_clock = self.hosts.iter().any(Host::has_wrong_clock);
@@ -188,7 +201,11 @@ fn report(node: &Serving) -> ManagerReport {
         ..GroupReport::default()
     });
     let is_withdrawn = node.topology.borrow().withdrawn.contains_key(&node.groups[0].node());
+    let progress = node.members.progress();
     ManagerReport {
+        cannot_reach: ids(&progress.cannot_reach),
+        without_progress: progress.without_progress.iter().map(|node| node.0).collect(),
+        sync: progress.sync,
         version: env!("CARGO_PKG_VERSION").to_owned(),
         is_withdrawn,
         groups: groups.collect(),

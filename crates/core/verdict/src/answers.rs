@@ -64,6 +64,8 @@ fn report(node: &NodeStatus) -> ManagerReport {
         is_withdrawn: node.is_withdrawn,
         refuses_requests: node.refuses_requests,
         cannot_reach: node.cannot_reach.clone(),
+        without_progress: node.without_progress.clone(),
+        sync: Duration::from_micros(node.sync_micros),
         diverged: node.diverged.iter().map(|pair| [pair.one, pair.other]).collect(),
         ..ManagerReport::default()
     };

@@ -56,10 +56,11 @@ pub fn judge(observations: &Observations, groups: &[GroupState<'_>], verdict: &m
         let serves_some = groups.iter().any(|state| state.group != 0 && !state.is_lost());
         verdict.served = if serves_some { PhonesServed::Partly } else { PhonesServed::No };
     }
-    let cut_off: Vec<_> =
-        half_alive::cut_off_managers(observations).iter().map(|manager| manager.member.node).collect();
-    verdict.tolerance.managers = groups.iter().map(|state| state.spare_replicas(&cut_off)).min().unwrap_or(0);
-    verdict.tolerance.zones = groups.iter().map(|state| state.spare_zones(&cut_off)).min().unwrap_or(0);
+    let half_alive: Vec<_> =
+        half_alive::managers(observations).iter().map(|(member, _)| member.node).collect();
+    verdict.tolerance.managers =
+        groups.iter().map(|state| state.spare_replicas(&half_alive)).min().unwrap_or(0);
+    verdict.tolerance.zones = groups.iter().map(|state| state.spare_zones(&half_alive)).min().unwrap_or(0);
     verdict.findings.extend(layout(observations, groups));
 }
 
@@ -177,9 +178,9 @@ impl<'a> GroupState<'a> {
         self.voters.iter().filter_map(|node| self.observations.member(*node))
     }
 
-    fn current_members(&self, cut_off: &[u64]) -> impl Iterator<Item = &'a ObservedMember> {
+    fn current_members(&self, half_alive: &[u64]) -> impl Iterator<Item = &'a ObservedMember> {
         self.voting_members()
-            .filter(|member| !cut_off.contains(&member.node))
+            .filter(|member| !half_alive.contains(&member.node))
             .filter(|member| !self.is_lost() && self.has_started_at(member) && !self.is_behind_at(member))
     }
 
@@ -189,15 +190,15 @@ impl<'a> GroupState<'a> {
         member.report.as_ref().is_some_and(|report| is_led || !report.is_new)
     }
 
-    fn spare_replicas(&self, cut_off: &[u64]) -> usize {
-        self.current_members(cut_off).count().saturating_sub(self.majority())
+    fn spare_replicas(&self, half_alive: &[u64]) -> usize {
+        self.current_members(half_alive).count().saturating_sub(self.majority())
     }
 
     /// The zones with the most replicas fail first.
-    fn spare_zones(&self, cut_off: &[u64]) -> usize {
-        let mut counts: Vec<_> = count_by_zone(self.current_members(cut_off)).into_values().collect();
+    fn spare_zones(&self, half_alive: &[u64]) -> usize {
+        let mut counts: Vec<_> = count_by_zone(self.current_members(half_alive)).into_values().collect();
         counts.sort_unstable_by(|one, other| other.cmp(one));
-        let spare = self.spare_replicas(cut_off);
+        let spare = self.spare_replicas(half_alive);
         (1..=counts.len()).take_while(|zones| counts[..*zones].iter().sum::<usize>() <= spare).count()
     }
 }

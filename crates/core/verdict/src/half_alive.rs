@@ -1,17 +1,15 @@
-//! Finds the managers that answer the observer, but lack a working link to other managers.
+//! Finds the managers that answer the observer, but lack a working link to other managers or do not keep up with them.
 //!
-//! Such a manager may be current through the present leader. It cannot form a majority with the managers that it does not reach, so it
-//! is no spare.
+//! Such a manager may be current through the present leader. A majority that needs it serves slowly or not at all, so it is no spare.
+
+use std::time::Duration;
 
 use crate::findings::{Finding, FindingKind};
 use crate::observations::{Observations, ObservedMember};
 use crate::words;
 
-/// A manager with its broken links.
-pub struct CutOffManager<'a> {
-    pub member: &'a ObservedMember,
-    links: Vec<BrokenLink<'a>>,
-}
+/// A longer sync alone explains why a manager does not keep up.
+const SLOW_SYNC: Duration = Duration::from_millis(100);
 
 /// The probes of `from` get no answer from `to`.
 #[derive(Clone, Copy)]
@@ -20,22 +18,21 @@ struct BrokenLink<'a> {
     to: &'a ObservedMember,
 }
 
-/// Returns managers without which all links work in both directions.
-pub fn cut_off_managers(observations: &Observations) -> Vec<CutOffManager<'_>> {
+/// Returns the half-alive managers of the serving site, each with one finding.
+pub fn managers(observations: &Observations) -> Vec<(&ObservedMember, Finding)> {
+    let mut found = Vec::new();
     let mut broken = broken_links(observations);
-    let mut cut_off = Vec::new();
-    loop {
-        // A link has two ends. Blame the manager with the most broken links, and of two such managers the sender.
-        let blame = |member: &&ObservedMember| {
-            let touching = broken.iter().filter(|link| link.touches(member)).count();
-            (touching, broken.iter().filter(|link| link.from.node == member.node).count())
-        };
-        let Some(member) = broken.iter().flat_map(|link| [link.from, link.to]).max_by_key(blame) else {
-            return cut_off;
-        };
-        let links = broken.extract_if(.., |link| link.touches(member)).collect();
-        cut_off.push(CutOffManager { member, links });
+    while let Some(member) = most_broken(&broken) {
+        let links: Vec<_> = broken.extract_if(.., |link| link.touches(member)).collect();
+        found.push((member, cut_off(member, &links)));
     }
+    for member in observations.serving_site() {
+        // A broken link also stops a manager's progress, and names the cause.
+        if found.iter().all(|(other, _)| other.node != member.node) {
+            found.extend(without_progress(observations, member).map(|finding| (member, finding)));
+        }
+    }
+    found
 }
 
 fn broken_links(observations: &Observations) -> Vec<BrokenLink<'_>> {
@@ -52,18 +49,48 @@ fn broken_links(observations: &Observations) -> Vec<BrokenLink<'_>> {
     broken
 }
 
-impl CutOffManager<'_> {
-    pub fn finding(&self) -> Finding {
-        let name = &self.member.name;
-        let ends = self.links.iter().flat_map(|link| [link.from, link.to]);
-        let others = words::list(ends.filter(|end| end.node != self.member.node).map(|end| &*end.name));
-        let observers = words::list(self.links.iter().map(|link| &*link.from.name));
-        FindingKind::ManagerCutOff.at(
-            self.member.part(),
-            format!("Manager {name} has no link that works in both directions to {others}. Seen by manager {observers}."),
-            "Stop no other manager. Check the firewall and the MTU on the way to `manager.grpc`, in both directions.",
-        )
+/// A link has two ends. Returns the manager with the most broken links, and of two such managers the sender.
+fn most_broken<'a>(broken: &[BrokenLink<'a>]) -> Option<&'a ObservedMember> {
+    broken.iter().flat_map(|link| [link.from, link.to]).max_by_key(|member| {
+        let touching = broken.iter().filter(|link| link.touches(member)).count();
+        let outgoing = broken.iter().filter(|link| link.from.node == member.node).count();
+        (touching, outgoing)
+    })
+}
+
+fn cut_off(member: &ObservedMember, links: &[BrokenLink<'_>]) -> Finding {
+    let name = &member.name;
+    let ends = links.iter().flat_map(|link| [link.from, link.to]);
+    let others = words::list(ends.filter(|end| end.node != member.node).map(|end| &*end.name));
+    let observers = words::list(links.iter().map(|link| &*link.from.name));
+    FindingKind::ManagerCutOff.at(
+        member.part(),
+        format!("Manager {name} has no link that works in both directions to {others}. Seen by manager {observers}."),
+        "Stop no other manager. Check the firewall and the MTU on the way to `manager.grpc`, in both directions.",
+    )
+}
+
+fn without_progress(observations: &Observations, member: &ObservedMember) -> Option<Finding> {
+    // A manager that has just started catches up, which is no fault.
+    let own = member.report.as_ref().filter(|own| !own.is_new)?;
+    let leaders = observations.reports().filter(|(_, report)| report.without_progress.contains(&member.node));
+    let observers = words::list(leaders.map(|(leader, _)| &*leader.name));
+    if observers.is_empty() {
+        return None;
     }
+    let remedy = if own.sync >= SLOW_SYNC {
+        format!("A sync of its disk takes {} ms: repair or replace the disk.", own.sync.as_millis())
+    } else {
+        "Check its CPU, its disk, and its links to the other managers.".to_owned()
+    };
+    Some(FindingKind::ManagerNotServing.at(
+        member.part(),
+        format!(
+            "Manager {} does not keep up with the others, so they serve its phones. Seen by manager {observers}.",
+            member.name
+        ),
+        format!("Stop no other manager. {remedy}"),
+    ))
 }
 
 impl BrokenLink<'_> {

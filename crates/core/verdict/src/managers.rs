@@ -16,10 +16,12 @@ pub fn judge(observations: &Observations, groups: &[GroupState<'_>], verdict: &m
             Some(report) => voter(observations, member, report, groups),
         });
     }
-    for manager in half_alive::cut_off_managers(observations) {
+    for (member, finding) in half_alive::managers(observations) {
         // A manager that is cut off from all others is also behind, and one finding is enough.
-        if !verdict.is_missing(&manager.member.name) {
-            verdict.findings.push(manager.finding());
+        if !verdict.is_missing(&member.name) {
+            // That manager refuses requests too, and this finding has the cause.
+            verdict.findings.retain(|other| !is_refusal(other) || other.part != finding.part);
+            verdict.findings.push(finding);
         }
     }
     all_refusing(observations, verdict);
@@ -31,7 +33,6 @@ pub fn judge(observations: &Observations, groups: &[GroupState<'_>], verdict: &m
 
 /// Managers that refuse requests are an outage if no other manager can get these requests, although every group has a leader.
 fn all_refusing(observations: &Observations, verdict: &mut ClusterVerdict) {
-    let is_refusal = |finding: &Finding| finding.kind == FindingKind::ManagerNotServing;
     let refusing = verdict.findings.iter().filter(|finding| is_refusal(finding)).count();
     let answering = observations.serving_site().filter(|member| member.report.is_some()).count();
     if refusing == 0 || refusing < answering {
@@ -50,6 +51,10 @@ fn all_refusing(observations: &Observations, verdict: &mut ClusterVerdict) {
         "No manager accepts requests.",
         remedy,
     ));
+}
+
+fn is_refusal(finding: &Finding) -> bool {
+    finding.kind == FindingKind::ManagerNotServing
 }
 
 fn silent_founder(member: &ObservedMember) -> Finding {

@@ -71,6 +71,10 @@ pub struct ManagerReport {
     pub has_refused_settings: bool,
     /// The members that answer no probe of this manager; empty before version 0.5.0.
     pub cannot_reach: Vec<u64>,
+    /// The members that get no lease in a group that this manager leads, because they do not keep up; empty before version 0.5.0.
+    pub without_progress: Vec<u64>,
+    /// The time of a sync of the log; zero before version 0.5.0.
+    pub sync: Duration,
 }
 
 /// One group, as one manager sees it.

@@ -492,6 +492,21 @@ fn a_manager_without_links_in_both_directions_is_no_spare() {
 }
 
 #[test]
+fn a_manager_that_does_not_keep_up_is_no_spare_and_its_slow_disk_is_named() {
+    let mut observed = cluster("abc", 0);
+    report(&mut observed, 1).without_progress = vec![2];
+    report(&mut observed, 2).refuses_requests = true;
+    report(&mut observed, 2).sync = Duration::from_millis(300);
+
+    let verdict = judge(&observed);
+
+    assert_eq!(found(&observed), ["manager_not_serving m2"]);
+    assert_eq!((verdict.served, verdict.tolerance.managers), (PhonesServed::Yes, 0));
+    assert!(verdict.findings[0].text.ends_with("Seen by manager m1."));
+    assert!(verdict.findings[0].remedy.contains("300 ms"));
+}
+
+#[test]
 fn a_link_to_a_manager_that_starts_or_is_down_is_no_finding() {
     let mut observed = cluster("abc", 0);
     report(&mut observed, 1).cannot_reach = vec![3];
