@@ -8,7 +8,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::groups::forwarder::ProposalClient;
-use crate::leadership::speeds::Speed;
+use crate::leadership::speeds::SpeedReport;
 use crate::peers::Peers;
 
 /// The heartbeat intervals from one probe to the next.
@@ -45,15 +45,15 @@ async fn probe(peers: Peers, client: ProposalClient, node: NodeId) {
     }
 }
 
-pub fn speed_message(speed: Speed) -> NodeSpeed {
+pub fn speed_message(speed: SpeedReport) -> NodeSpeed {
     let round_trips = speed.round_trips.into_iter();
     let round_trips =
         round_trips.map(|(node, time)| (node.0, u32::try_from(time.as_millis()).unwrap_or(u32::MAX)));
     NodeSpeed { sync_micros: speed.sync.as_micros() as u64, round_trips_ms: round_trips.collect() }
 }
 
-fn read_speed(message: NodeSpeed) -> Speed {
+fn read_speed(message: NodeSpeed) -> SpeedReport {
     let round_trips = message.round_trips_ms.into_iter();
     let round_trips = round_trips.map(|(node, time)| (NodeId(node), Duration::from_millis(time.into())));
-    Speed { sync: Duration::from_micros(message.sync_micros), round_trips: round_trips.collect() }
+    SpeedReport { sync: Duration::from_micros(message.sync_micros), round_trips: round_trips.collect() }
 }

@@ -95,8 +95,8 @@ impl LastHeard {
     fn silence(&self, node: NodeId, role: &RaftRole, now: Instant) -> Option<Duration> {
         let since = role.leading_since?;
         let counted_since = if role.followed == Some(node) { None } else { Some(since) };
-        let heard = self.held_down.get(&node).copied().or(self.at(node));
-        Some(now.saturating_duration_since(heard.max(counted_since).unwrap_or(since)))
+        let last_answer = self.held_down.get(&node).copied().or(self.at(node));
+        Some(now.saturating_duration_since(last_answer.max(counted_since).unwrap_or(since)))
     }
 }
 

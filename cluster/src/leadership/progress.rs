@@ -54,8 +54,8 @@ pub struct MemberProgress {
     leader_id: Option<LeaderId>,
     /// The log at the last ticks, oldest first.
     samples: VecDeque<LogSample>,
-    leader: Standing,
-    followers: BTreeMap<NodeId, Standing>,
+    leader: MemberHistory,
+    followers: BTreeMap<NodeId, MemberHistory>,
 }
 
 /// What a leader knows at one tick.
@@ -101,8 +101,9 @@ pub enum MemberPace {
     Late,
 }
 
+/// How late a member has been, and whether it has its duty.
 #[derive(Debug, Default)]
-struct Standing {
+struct MemberHistory {
     lateness: u32,
     calm_ticks: u32,
     /// The last hold-down, in ticks; 0 if there was none lately.
@@ -118,11 +119,11 @@ impl MemberProgress {
         self.leader.record(sample.leader);
         if self.samples.is_empty() {
             for (node, follower) in &sample.followers {
-                let standing = self.followers.entry(*node).or_default();
-                standing.lateness = if follower.is_much_slower { SUSPECTED_LATENESS } else { 0 };
+                let history = self.followers.entry(*node).or_default();
+                history.lateness = if follower.is_much_slower { SUSPECTED_LATENESS } else { 0 };
                 // The former leader has resigned. Without a hold-down it would get the group back as soon as its fault pauses.
                 if follower.is_much_slower && role.followed == Some(*node) {
-                    standing.lengthen_hold_down();
+                    history.lengthen_hold_down();
                 }
             }
         }
@@ -133,38 +134,38 @@ impl MemberProgress {
         let Some(earlier) = self.samples.pop_front() else { return Vec::new() };
         let mut changed = Vec::new();
         for (node, follower) in &sample.followers {
-            let standing = self.followers.entry(*node).or_default();
-            let was_held_down = standing.lost_for.is_some();
-            standing.record(follower_pace(follower, earlier, sample, &role.voters));
-            if standing.lost_for.is_some() != was_held_down {
+            let history = self.followers.entry(*node).or_default();
+            let was_held_down = history.lost_for.is_some();
+            history.record(follower_pace(follower, earlier, sample, &role.voters));
+            if history.lost_for.is_some() != was_held_down {
                 changed.push(*node);
             }
         }
         changed
     }
 
-    /// Call it at each change of the role. A new leadership judges every member anew, and keeps only the lengths of the hold-downs.
+    /// Call it at each change of the role. A new leadership judges every member from the start, and keeps only the lengths of the hold-downs.
     pub fn set_role(&mut self, role: &RaftRole) {
         let leader_id = role.leader_id.filter(|_| role.is_leading());
         if std::mem::replace(&mut self.leader_id, leader_id) == leader_id {
             return;
         }
         self.samples.clear();
-        self.leader = Standing::default();
-        for standing in self.followers.values_mut() {
-            standing.lost_for = None;
+        self.leader = MemberHistory::default();
+        for history in self.followers.values_mut() {
+            history.lost_for = None;
         }
     }
 
     /// Returns whether a follower must get no lease.
     pub fn is_held_down(&self, node: NodeId) -> bool {
-        self.followers.get(&node).is_some_and(|standing| standing.lost_for.is_some())
+        self.followers.get(&node).is_some_and(|history| history.lost_for.is_some())
     }
 
     /// Returns whether a follower has kept up for long enough to get the leadership.
     pub fn is_trusted(&self, node: NodeId) -> bool {
-        let standing = self.followers.get(&node);
-        standing.is_none_or(|standing| standing.calm_ticks >= HOLD_DOWNS_TO_LEAD * standing.hold_down)
+        let history = self.followers.get(&node);
+        history.is_none_or(|history| history.calm_ticks >= HOLD_DOWNS_TO_LEAD * history.hold_down)
     }
 
     /// Returns whether this leader must send nothing and accept no proposals.
@@ -174,7 +175,7 @@ impl MemberProgress {
     }
 }
 
-impl Standing {
+impl MemberHistory {
     fn record(&mut self, pace: MemberPace) {
         self.lateness = match pace {
             MemberPace::Timely => self.lateness.saturating_sub(TIMELY_TICK),
@@ -258,7 +259,7 @@ fn follower_pace(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::leadership::speeds::{Speed, Speeds};
+    use crate::leadership::speeds::{SpeedReport, Speeds};
 
     const LEADER: NodeId = NodeId(1);
     const HEALTHY: NodeId = NodeId(2);
@@ -373,11 +374,12 @@ mod tests {
     #[test]
     fn a_leader_is_slow_only_beside_a_much_faster_majority() {
         let pace = |syncs: [u64; 3]| {
-            let (mut speeds, now) = (Speeds::default(), Instant::now());
+            let mut speeds = Speeds::default();
+            let now = Instant::now();
             let [own, healthy, tested] = syncs.map(Duration::from_millis);
             speeds.due_probes(&[HEALTHY, TESTED].into(), now);
             for (node, sync) in [(HEALTHY, healthy), (TESTED, tested)] {
-                speeds.probe_answered(node, Some(Speed { sync, round_trips: BTreeMap::new() }), now);
+                speeds.probe_answered(node, Some(SpeedReport { sync, round_trips: BTreeMap::new() }), now);
             }
             leader_pace(&speeds.table(LEADER, own, now), LEADER, &voters(), true)
         };
@@ -388,7 +390,8 @@ mod tests {
 
     #[test]
     fn a_leader_whose_probes_fail_is_late_only_while_the_others_answer_its_heartbeats() {
-        let (mut speeds, start) = (Speeds::default(), Instant::now());
+        let mut speeds = Speeds::default();
+        let start = Instant::now();
         speeds.due_probes(&[HEALTHY, TESTED].into(), start);
         let table = speeds.table(LEADER, Duration::ZERO, start + BROKEN_AFTER);
 

@@ -30,7 +30,7 @@ pub struct Speeds {
 
 /// What a node reports about itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Speed {
+pub struct SpeedReport {
     pub sync: Duration,
     pub round_trips: BTreeMap<NodeId, Duration>,
 }
@@ -42,12 +42,12 @@ struct ProbedMember {
     /// When the first probe after the last answer was sent.
     unanswered_since: Option<Instant>,
     last_round_trip: Duration,
-    last_answer: Option<(Instant, Speed)>,
+    last_answer: Option<(Instant, SpeedReport)>,
 }
 
 /// The speeds of this node and of the members that answer it, at one moment.
 #[derive(Debug)]
-pub struct SpeedTable(BTreeMap<NodeId, Speed>);
+pub struct SpeedTable(BTreeMap<NodeId, SpeedReport>);
 
 impl Speeds {
     /// Returns those of `members` that get a probe now, and forgets all other nodes.
@@ -65,10 +65,10 @@ impl Speeds {
         due
     }
 
-    pub fn probe_answered(&mut self, node: NodeId, speed: Option<Speed>, now: Instant) {
+    pub fn probe_answered(&mut self, node: NodeId, speed: Option<SpeedReport>, now: Instant) {
         let Some(member) = self.members.get_mut(&node) else { return };
         let Some(sent) = member.sent.take() else { return };
-        let speed = speed.unwrap_or(Speed { sync: ASSUMED_SYNC, round_trips: BTreeMap::new() });
+        let speed = speed.unwrap_or(SpeedReport { sync: ASSUMED_SYNC, round_trips: BTreeMap::new() });
         member.unanswered_since = None;
         member.last_round_trip = now.saturating_duration_since(sent);
         member.last_answer = Some((now, speed));
@@ -81,13 +81,13 @@ impl Speeds {
     }
 
     /// Returns the report of this node. A probe without an answer counts with its age, so a broken link becomes slower and slower.
-    pub fn own(&self, sync: Duration, now: Instant) -> Speed {
+    pub fn own(&self, sync: Duration, now: Instant) -> SpeedReport {
         let mut round_trips = BTreeMap::new();
         for (node, member) in &self.members {
             let waited = now.saturating_duration_since(member.unanswered_since.unwrap_or(now));
             round_trips.insert(*node, waited.max(member.last_round_trip));
         }
-        Speed { sync, round_trips }
+        SpeedReport { sync, round_trips }
     }
 
     pub fn table(&self, me: NodeId, sync: Duration, now: Instant) -> SpeedTable {
@@ -159,7 +159,8 @@ mod tests {
 
     #[test]
     fn a_link_is_broken_from_its_first_failed_probe_until_an_answer() {
-        let (mut speeds, start) = (Speeds::default(), Instant::now());
+        let mut speeds = Speeds::default();
+        let start = Instant::now();
         let members = BTreeSet::from([NEAR]);
         for at in [0, 1_000] {
             assert_eq!(speeds.due_probes(&members, start + ms(at)), [NEAR]);
@@ -207,10 +208,11 @@ mod tests {
 
     /// Each member answers at once, with syncs of 2 ms and this round trip to `ME`.
     fn answered(members: &[(NodeId, u64)]) -> (Speeds, Instant) {
-        let (mut speeds, now) = (Speeds::default(), Instant::now());
+        let mut speeds = Speeds::default();
+        let now = Instant::now();
         speeds.due_probes(&[NEAR, OTHER].into(), now);
         for (node, round_trip) in members {
-            let speed = Speed { sync: ms(2), round_trips: [(ME, ms(*round_trip))].into() };
+            let speed = SpeedReport { sync: ms(2), round_trips: [(ME, ms(*round_trip))].into() };
             speeds.probe_answered(*node, Some(speed), now);
         }
         (speeds, now)

@@ -11,7 +11,7 @@ use tracing::{debug, info, warn};
 use super::group::RaftGroup;
 use crate::leadership::progress::{FollowerSample, LogSample, ProgressSample, is_much_slower, leader_pace};
 use crate::leadership::raft_role::{LeaderId, Voters};
-use crate::leadership::speeds::{Speed, SpeedTable};
+use crate::leadership::speeds::{SpeedReport, SpeedTable};
 
 /// A leader sends heartbeats for this time during one write. With the last lease this bridges a stall of 1 s, and with the election it stays
 /// within the 2 s of a takeover.
@@ -86,7 +86,7 @@ impl RaftGroup {
     }
 
     /// Returns what this node reports in its answer to a probe. A write in progress counts, so that a stall of all disks deposes no leader.
-    pub fn own_speed(&self) -> Speed {
+    pub fn own_speed(&self) -> SpeedReport {
         let sync = self.0.log.usual_sync_time().max(self.0.log.disk_busy_for().unwrap_or_default());
         self.0.network.peers.speeds.lock().own(sync, Instant::now())
     }

@@ -4,9 +4,10 @@
 //!
 //! | file | job |
 //! |---|---|
-//! | **The stored log** | |
+//! | **What openraft is given** | |
 //! | `executor` | the runtime of openraft |
 //! | `wire` | openraft's values as messages |
+//! | **The stored log** | |
 //! | `disk`, `record`, `batch` | what the logs require of their storage, and the stored forms of a record and of a write |
 //! | `segments`, `log_files` | the storage on files |
 //! | `watermark` | where each log ended, so that a start notices lost records |
