@@ -116,9 +116,13 @@ impl SpeedTable {
     }
 
     /// Returns the commit time that a majority of the voters reaches without `leader`; `None` if no such majority answers.
+    ///
+    /// The links to `leader` do not count. Otherwise a slow leader would resign again and again for followers that reach only that leader.
     pub fn commit_time_without(&self, leader: NodeId, voters: &Voters) -> Option<Duration> {
-        let time = |voter| self.commit_time(voter, voters).filter(|_| voter != leader).map(Reverse);
-        voters.majority_at(time).map(|time| time.0)
+        majority_without(leader, voters, |node| {
+            let round_trip = majority_without(leader, voters, |other| Some(self.link(node, other)))?;
+            Some(self.sync(node)?.saturating_add(round_trip))
+        })
     }
 
     /// Returns the round trip between a node and the nearest majority.
@@ -147,6 +151,16 @@ impl SpeedTable {
     pub fn not_reaching(&self, to: NodeId) -> Vec<NodeId> {
         self.0.keys().copied().filter(|from| self.round_trip(*from, to) >= BROKEN_AFTER).collect()
     }
+}
+
+/// Returns the shortest time that a majority of the voters reaches without `excluded`.
+fn majority_without(
+    excluded: NodeId,
+    voters: &Voters,
+    time: impl Fn(NodeId) -> Option<Duration>,
+) -> Option<Duration> {
+    let reached = voters.majority_at(|voter| time(voter).filter(|_| voter != excluded).map(Reverse))?;
+    Some(reached.0)
 }
 
 #[cfg(test)]
@@ -192,6 +206,15 @@ mod tests {
         let (speeds, now) = answered(&[(NEAR, 3), (OTHER, 5_000)]);
 
         assert_eq!(speeds.table(ME, ms(1), now).commit_time(ME, &voters()), Some(ms(4)));
+    }
+
+    #[test]
+    fn followers_that_reach_only_the_leader_are_no_faster_majority() {
+        let (mut speeds, now) = answered(&[(OTHER, 3)]);
+        let round_trips = [(ME, ms(3)), (OTHER, ms(5_000))].into();
+        speeds.probe_answered(NEAR, Some(SpeedReport { sync: ms(2), round_trips }), now);
+
+        assert_eq!(speeds.table(ME, ms(900), now).commit_time_without(ME, &voters()), Some(ms(5_002)));
     }
 
     #[test]

@@ -42,7 +42,7 @@ impl RaftGroup {
             if state.is_held_down(node) {
                 warn!(
                     group = %self.id(), name,
-                    "A manager does not keep up with the others, so they take over its subscriptions: look at its disk, its load and its links"
+                    "A manager is behind the others, so they take over its subscriptions; unless it has just started, look at its disk, its load and its links"
                 );
             } else {
                 info!(group = %self.id(), name, "A manager may serve again");
