@@ -16,6 +16,7 @@ pub fn judge(observations: &Observations, groups: &[GroupState<'_>], verdict: &m
             Some(report) => voter(observations, member, report, groups),
         });
     }
+    all_refusing(observations, verdict);
     for (member, finding) in half_alive::managers(observations) {
         // A manager that is cut off from all others is also behind, and one finding is enough.
         if !verdict.is_missing(&member.name) {
@@ -24,7 +25,6 @@ pub fn judge(observations: &Observations, groups: &[GroupState<'_>], verdict: &m
             verdict.findings.push(finding);
         }
     }
-    all_refusing(observations, verdict);
     // During a switchover the standbys are the former voters, and either site can be promoted.
     if !(observations.is_switching_sites && groups.iter().any(GroupState::is_lost)) {
         standby_site(observations, groups, verdict);
