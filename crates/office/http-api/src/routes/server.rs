@@ -35,5 +35,6 @@ routes! {
     METRICS: Get "/metrics", raw NotJson {
         public();
         returns_as(200, &[TEXT], "All metrics.");
+        returns_as(401, &[TEXT], "`http.metrics_token_file` is set, and the request lacks that token.");
     }
 }
