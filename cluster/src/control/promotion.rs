@@ -82,7 +82,8 @@ impl Members {
             return Err(NotPromoted::StillServes);
         }
         let earlier = self.local.agreement().get();
-        let earlier_founder = earlier.as_ref().map(|earlier| earlier.founder);
+        let earlier_founder =
+            earlier.as_ref().filter(|earlier| !earlier.is_withdrawn).map(|earlier| earlier.founder);
         if let Some(other) =
             earlier_founder.filter(|other| *other != founder && topology.is_promotable(*other))
         {
@@ -94,6 +95,7 @@ impl Members {
             version: newest_topology(&answers, topology.cluster).unwrap_or(&topology).version,
             founder,
             founder_name: topology.name_of(founder),
+            is_withdrawn: false,
         };
         self.replace_agreement(earlier, Some(agreement)).await?;
         info!(founder = topology.name_of(founder), "This standby has agreed to a promotion");
@@ -102,14 +104,15 @@ impl Members {
 
     /// Withdraws the agreement on an operator's command, so that another standby can be promoted, or the former site can start.
     pub async fn withdraw_agreement(&self) -> Result<(), NotPromoted> {
-        let Some(agreement) = self.local.agreement().get() else { return Ok(()) };
+        let Some(agreement) = self.local.agreement().open() else { return Ok(()) };
         let mut answers = self.discovery.ask_members(&self.local).await;
         answers.push(Answer::own(self.local.info()));
         if successor(agreement.cluster, &answers).is_some() {
             return Err(NotPromoted::Done);
         }
         let founder = agreement.founder_name.clone();
-        self.replace_agreement(Some(agreement), None).await?;
+        let withdrawn = Agreement { is_withdrawn: true, ..agreement.clone() };
+        self.replace_agreement(Some(agreement), Some(withdrawn)).await?;
         warn!(
             founder,
             "An operator has withdrawn a promotion; the changes that its founder has acknowledged are lost"
@@ -124,7 +127,7 @@ impl Members {
 
     /// An agreement does not count once its founder has joined the serving site again, which it does under a new id.
     pub fn agreed_founder(&self) -> Option<NodeId> {
-        let founder = self.local.agreement().get()?.founder;
+        let founder = self.local.agreement().open()?.founder;
         self.local.topology().is_promotable(founder).then_some(founder)
     }
 

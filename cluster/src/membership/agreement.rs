@@ -4,6 +4,9 @@
 //! While the agreement lasts, the standby refuses another founder, and the former site does not start without the founder
 //! (`rejoin_check`). The founder's own agreement marks its cluster as unknown to the others.
 //!
+//! An operator's withdrawal stays in the same file, and spreads to the other members. They ignore the founder from then on, and the founder
+//! stops when it meets one of them. Otherwise a founder that was only paused would replace the cluster that the operator has chosen.
+//!
 //! The file stays when the store is set aside or restored: a standby sets its store aside before the founder has admitted it.
 
 use std::fs::{self, File};
@@ -12,12 +15,13 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use placement::{ClusterId, NodeId};
+use tracing::warn;
 
 use crate::atomic_file::{self, FileError};
 use crate::disk_space::release_reserve;
 use crate::machine;
 use crate::membership::data_folder::AGREEMENT;
-use crate::membership::node_info::{Answer, NodeInfo, newest_topology};
+use crate::membership::node_info::{Answer, NodeInfo, info_of, newest_topology};
 use crate::membership::succession::has_majority;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,6 +33,7 @@ pub struct Agreement {
     /// The founder's id in that cluster.
     pub founder: NodeId,
     pub founder_name: String,
+    pub is_withdrawn: bool,
 }
 
 /// The agreement of this node, in its data folder and in memory. Clones share their state.
@@ -43,32 +48,60 @@ struct Shared {
 }
 
 impl Agreement {
-    /// Returns whether the agreement has no further purpose: the former cluster serves again, or two nodes know the new cluster.
-    pub fn has_ended(&self, me: &NodeInfo, answers: &[Answer]) -> bool {
-        if me.cluster() == Some(self.cluster) {
-            self.former_cluster_serves(me, answers)
-        } else {
-            has_peer(me, answers)
+    /// Returns the agreement of a node after these answers: it takes over a withdrawal, and drops an agreement that has ended.
+    pub fn after(present: Option<&Agreement>, me: &NodeInfo, answers: &[Answer]) -> Option<Agreement> {
+        let mut withdrawals =
+            withdrawals(me, answers).filter(|withdrawal| !withdrawal.has_ended(me, answers));
+        // The withdrawal of an earlier promotion must not end the agreement to the next founder.
+        let withdrawal =
+            withdrawals.find(|withdrawal| present.is_none_or(|own| own.founder == withdrawal.founder));
+        match present {
+            Some(own) if own.is_withdrawn || withdrawal.is_none() => {
+                Some(own.clone()).filter(|own| !own.has_ended(me, answers))
+            }
+            _ => withdrawal,
         }
+    }
+
+    /// Returns whether an operator has withdrawn the promotion of this node, which has founded its cluster and is still alone in it.
+    pub fn is_revoked(&self, me: &NodeInfo, answers: &[Answer]) -> bool {
+        let mut infos = answers.iter().filter_map(Answer::expected);
+        self.is_lone_founder(me, answers) && infos.any(|info| info.withdrawn_founder == Some(self.founder))
     }
 
     /// At the start of the founder: returns a cluster that may have acknowledged changes since the promotion. That is the former
     /// cluster, or the cluster of a later promotion.
     pub fn overtaken_by(&self, me: &NodeInfo, answers: &[Answer]) -> Option<ClusterId> {
-        let own = me.cluster().filter(|own| own.succeeds(self.cluster))?;
-        // A peer replaces the former cluster also without the founder, and needs the founder for a majority.
-        if me.name != self.founder_name || has_peer(me, answers) {
-            return None;
-        }
+        let own = me.cluster().filter(|_| self.is_lone_founder(me, answers))?;
         // Each start of a voter changes the topology, so the version also shows a site that has served and is down again.
         let former = newest_topology(answers, self.cluster);
         let has_committed = former.is_some_and(|former| former.version > self.version);
-        if has_committed || self.former_cluster_serves(me, answers) {
+        if has_committed || self.former_cluster_serves(me, answers) || self.is_revoked(me, answers) {
             return Some(self.cluster);
         }
         let topologies = answers.iter().filter_map(|answer| answer.expected()?.topology.as_ref());
         let mut begun = topologies.filter(|theirs| theirs.is_bootstrapped()).map(|theirs| theirs.cluster);
         begun.find(|theirs| *theirs != own && theirs.succeeds(self.cluster) && !theirs.succeeds(own))
+    }
+
+    /// An agreement ends when the former cluster serves again, or when two nodes know the new cluster. A withdrawal must last while the
+    /// founder may return with its cluster.
+    fn has_ended(&self, me: &NodeInfo, answers: &[Answer]) -> bool {
+        if me.cluster() != Some(self.cluster) {
+            return has_peer(me, answers);
+        }
+        if !self.is_withdrawn {
+            return self.former_cluster_serves(me, answers);
+        }
+        let founder =
+            if me.name == self.founder_name { Some(me) } else { info_of(answers, &self.founder_name) };
+        founder.is_some_and(|founder| founder.cluster() == Some(self.cluster))
+    }
+
+    /// A peer replaces the former cluster also without the founder, and needs the founder for a majority.
+    fn is_lone_founder(&self, me: &NodeInfo, answers: &[Answer]) -> bool {
+        let has_founded = me.cluster().is_some_and(|own| own.succeeds(self.cluster));
+        has_founded && me.name == self.founder_name && !has_peer(me, answers)
     }
 
     /// A voter that waits at its start answers too, so only the voters count whose start is committed.
@@ -84,8 +117,10 @@ impl Agreement {
     }
 
     fn text(&self) -> String {
-        let Agreement { cluster, version, founder, founder_name } = self;
-        format!("cluster {cluster}\nversion {version}\nfounder {founder}\nname {founder_name}\n")
+        let Agreement { cluster, version, founder, founder_name, is_withdrawn } = self;
+        format!(
+            "cluster {cluster}\nversion {version}\nfounder {founder}\nname {founder_name}\nwithdrawn {is_withdrawn}\n"
+        )
     }
 
     fn parse(content: &[u8]) -> Option<Agreement> {
@@ -96,8 +131,37 @@ impl Agreement {
             version: value("version ")?.parse().ok()?,
             founder: NodeId(value("founder ")?.parse().ok()?),
             founder_name: value("name ")?.to_owned(),
+            is_withdrawn: value("withdrawn ")?.parse().ok()?,
         })
     }
+}
+
+/// Makes the founders of withdrawn promotions count as silent, so that no rule takes their clusters for successors.
+pub fn ignore_withdrawn(me: &NodeInfo, answers: &mut [Answer]) {
+    let infos = answers.iter().filter_map(Answer::expected).chain([me]);
+    let withdrawn: Vec<_> = infos.filter_map(|info| info.withdrawn_founder.zip(info.cluster())).collect();
+    for answer in answers {
+        let founded = answer.expected().and_then(|info| info.agreed_founder.zip(info.cluster()));
+        let Some((founder, cluster)) = founded else { continue };
+        if withdrawn.iter().any(|(other, former)| *other == founder && cluster.succeeds(*former)) {
+            answer.info = Err("its promotion was withdrawn".to_owned());
+        }
+    }
+}
+
+/// Returns the withdrawals that the members of this node's cluster report.
+fn withdrawals<'a>(me: &'a NodeInfo, answers: &'a [Answer]) -> impl Iterator<Item = Agreement> + 'a {
+    answers.iter().filter_map(Answer::expected).filter_map(|info| {
+        let founder = info.withdrawn_founder?;
+        let topology = info.topology.as_ref().filter(|theirs| Some(theirs.cluster) == me.cluster())?;
+        Some(Agreement {
+            cluster: topology.cluster,
+            version: topology.version,
+            founder,
+            founder_name: topology.members.get(&founder)?.name.clone(),
+            is_withdrawn: true,
+        })
+    })
 }
 
 /// Returns whether another node belongs to the cluster of this node.
@@ -129,6 +193,26 @@ impl AgreementFile {
 
     pub fn get(&self) -> Option<Agreement> {
         self.0.saved.lock().clone()
+    }
+
+    /// Returns the agreement unless it is withdrawn.
+    pub fn open(&self) -> Option<Agreement> {
+        self.get().filter(|agreement| !agreement.is_withdrawn)
+    }
+
+    pub fn withdrawn(&self) -> Option<Agreement> {
+        self.get().filter(|agreement| agreement.is_withdrawn)
+    }
+
+    /// Saves the result of [`Agreement::after`]. `earlier` is the agreement from before the questions, because older answers must not end
+    /// a newer agreement.
+    pub async fn follow(&self, earlier: Option<Agreement>, me: &NodeInfo, answers: &[Answer]) {
+        let next = Agreement::after(earlier.as_ref(), me, answers);
+        if next != earlier
+            && let Err(error) = self.replace(earlier, next).await
+        {
+            warn!(%error, "Cannot save the end or the withdrawal of a promotion");
+        }
     }
 
     /// Saves `new` if the present agreement is `expected`. Returns whether it was.
@@ -253,8 +337,50 @@ mod tests {
         assert_eq!(overtaken_by(&successor), None);
     }
 
+    #[test]
+    fn a_withdrawal_spreads_and_lasts_until_the_founder_is_a_member_again() {
+        let voter = with(&node("a", 1), &former());
+        let rejoined = answer_of(&with(&node("f", 30), &former()));
+
+        let learned = Agreement::after(None, &voter, &[withdrawing()]);
+
+        assert!(learned.as_ref().is_some_and(|own| own.is_withdrawn && own.founder_name == "f"));
+        assert_eq!(Agreement::after(Some(&agreement()), &voter, &[withdrawing()]), learned);
+        assert_eq!(Agreement::after(learned.as_ref(), &voter, &voters(1)), learned);
+        assert_eq!(Agreement::after(learned.as_ref(), &voter, &[withdrawing(), rejoined]), None);
+    }
+
+    #[test]
+    fn a_withdrawal_leaves_the_agreement_to_another_founder() {
+        let next = Agreement { founder: NodeId(8), founder_name: "s".into(), ..agreement() };
+        let standby = with(&node("t", 7), &former());
+
+        assert_eq!(Agreement::after(Some(&next), &standby, &[withdrawing()]), Some(next));
+    }
+
+    #[test]
+    fn a_withdrawn_founder_is_ignored_and_stops() {
+        let founder = NodeInfo { agreed_founder: Some(NodeId(9)), ..founder() };
+        let mut answers = [answer_of(&founder), withdrawing()];
+
+        ignore_withdrawn(&with(&node("a", 1), &former()), &mut answers);
+
+        assert_eq!(answers.each_ref().map(|answer| answer.info.is_ok()), [false, true]);
+        assert_eq!(agreement().overtaken_by(&founder, &[withdrawing()]), Some(former().cluster));
+    }
+
+    fn withdrawing() -> Answer {
+        answer_of(&NodeInfo { withdrawn_founder: Some(NodeId(9)), ..with(&node("s", 8), &former()) })
+    }
+
     fn agreement() -> Agreement {
-        Agreement { cluster: former().cluster, version: 10, founder: NodeId(9), founder_name: "f".into() }
+        Agreement {
+            cluster: former().cluster,
+            version: 10,
+            founder: NodeId(9),
+            founder_name: "f".into(),
+            is_withdrawn: false,
+        }
     }
 
     fn former() -> Topology {

@@ -100,7 +100,8 @@ pub enum StartRefusal {
     )]
     NotLost(ClusterId),
     #[error(
-        "this manager was promoted, but cluster {0} has served since, and each may have acknowledged changes that the other lacks. \
+        "this manager was promoted, but cluster {0} has served since or has withdrawn the promotion. Each may have acknowledged changes that the \
+         other lacks. \
          {CHOOSE_FOUNDER}"
     )]
     PromotionOvertaken(ClusterId),

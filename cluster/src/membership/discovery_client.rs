@@ -15,6 +15,7 @@ use tonic::transport::Channel;
 
 use crate::config::{Declared, FAR_WAIT};
 use crate::machine;
+use crate::membership::agreement::ignore_withdrawn;
 use crate::membership::local_node::LocalNode;
 use crate::membership::node_info::{self, Answer, NodeInfo};
 use crate::secrets::Nonce;
@@ -46,6 +47,7 @@ impl DiscoveryClient {
         let mut more = places(local, declared, &answers);
         more.retain(|place| !first.contains(place));
         answers.extend(self.ask_all(local, &more).await);
+        ignore_withdrawn(&local.info(), &mut answers);
         self.keep_channels_to(local, &answers);
         answers
     }
@@ -80,7 +82,8 @@ impl DiscoveryClient {
         let places: Vec<_> = others
             .map(|(node, member)| (member.name.clone(), local.address_of(*node).unwrap_or_default()))
             .collect();
-        let answers = self.ask_all(local, &places).await;
+        let mut answers = self.ask_all(local, &places).await;
+        ignore_withdrawn(&local.info(), &mut answers);
         self.keep_channels_to(local, &answers);
         answers
     }

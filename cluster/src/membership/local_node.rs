@@ -153,7 +153,8 @@ impl LocalNode {
             set_aside,
             topology,
             moved: moved.into_iter().collect(),
-            agreed_founder: self.0.agreement.get().map(|agreement| agreement.founder),
+            agreed_founder: self.0.agreement.open().map(|agreement| agreement.founder),
+            withdrawn_founder: self.0.agreement.withdrawn().map(|agreement| agreement.founder),
         }
     }
 

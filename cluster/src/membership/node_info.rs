@@ -34,6 +34,8 @@ pub struct NodeInfo {
     pub moved: Vec<(NodeId, Member)>,
     /// The founder of a promotion that it has agreed to; see `agreement`.
     pub agreed_founder: Option<NodeId>,
+    /// The founder of a promotion that an operator has withdrawn.
+    pub withdrawn_founder: Option<NodeId>,
 }
 
 /// The answer, or the failure, of one node that was asked who it is.
@@ -132,6 +134,7 @@ pub fn introduce(info: NodeInfo, nonce: &Nonce) -> v1::Introduction {
         heard: info.moved.iter().map(|(node, member)| wire::member(*node, member)).collect(),
         nonce: Bytes::copy_from_slice(nonce),
         agreed_founder: info.agreed_founder.map(|founder| founder.0),
+        withdrawn_founder: info.withdrawn_founder.map(|founder| founder.0),
         wall_ms: Some(machine::wall()),
     }
 }
@@ -157,5 +160,6 @@ pub fn read(info: v1::Introduction) -> Result<NodeInfo, wire::BadRecord> {
         site: info.site,
         moved: info.heard.into_iter().take(MAX_MEMBERS).map(wire::read_member).collect(),
         agreed_founder: info.agreed_founder.map(NodeId),
+        withdrawn_founder: info.withdrawn_founder.map(NodeId),
     })
 }

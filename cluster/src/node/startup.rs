@@ -90,7 +90,7 @@ impl Startup {
     /// before it answers. A cluster that has not begun replaces nothing, and `rejoin` checks its founder.
     async fn check_promotion_before_answering(&self) -> Result<(), StartError> {
         let own = self.local.topology();
-        let agreement = self.local.agreement().get();
+        let agreement = self.local.agreement().open();
         if own.is_bootstrapped() && agreement.is_some_and(|agreement| own.cluster.succeeds(agreement.cluster))
         {
             let answers = self.discovery.ask_known_nodes(&self.local, &self.config.declared).await;
@@ -101,7 +101,7 @@ impl Startup {
 
     /// Refuses the start of a founder if another cluster has served since its promotion.
     async fn check_promotion(&self, answers: &[Answer]) -> Result<(), StartError> {
-        let agreement = self.local.agreement().get().filter(|_| !Planted::FounderNeverStops.is_on());
+        let agreement = self.local.agreement().open().filter(|_| !Planted::FounderNeverStops.is_on());
         let Some(agreement) = agreement else { return Ok(()) };
         let Some(other) = agreement.overtaken_by(&self.local.info(), answers) else { return Ok(()) };
         self.refuse_later_starts().await?;
@@ -187,6 +187,9 @@ impl Startup {
                 if !own.is_bootstrapped() {
                     self.check_promotion(answers).await?;
                 }
+                // This member must know a withdrawal before it accepts changes: its next answer may come from the founder alone.
+                let agreement = self.local.agreement();
+                agreement.follow(agreement.get(), me, answers).await;
                 if let Some(waiting) = rejoin_check::wait_for_standbys(me, own, answers, waited) {
                     return Ok(Some(waiting));
                 }

@@ -125,15 +125,11 @@ pub async fn recheck_membership(local: LocalNode, declared: Declared, ended: wat
             () = tokio::time::sleep(ASK_UNPROMPTED), if has_other_site || admits_old_builds => {}
             changed = changes.changed() => if changed.is_err() { return },
         }
-        // Answers from before an agreement must not end it.
         let agreement = local.agreement().get();
         let answers = discovery.ask_known_nodes(&local, &declared).await;
         let me = local.info();
-        if let Some(ended) = agreement.filter(|agreement| agreement.has_ended(&me, &answers))
-            && let Err(error) = local.agreement().replace(Some(ended), None).await
-        {
-            warn!(%error, "Cannot remove the agreement to a promotion that has ended");
-        }
+        let is_revoked = agreement.as_ref().is_some_and(|agreement| agreement.is_revoked(&me, &answers));
+        local.agreement().follow(agreement, &me, &answers).await;
         let own = local.topology();
         let rivals = Vec::from_iter(succession::rivals(own.cluster, &site, &answers));
         if !rivals.is_empty() && local.rivals().is_empty() {
@@ -158,6 +154,7 @@ pub async fn recheck_membership(local: LocalNode, declared: Declared, ended: wat
         let reason = match action {
             // The node leaves the cluster, so the others are expected to report its removal.
             _ if local.is_leaving() => None,
+            _ if is_revoked => Some("an operator has withdrawn the promotion of this manager".to_owned()),
             RejoinAction::Continue | RejoinAction::Wait(_) => None,
             RejoinAction::Refuse(refusal) | RejoinAction::UseNewId(refusal) => Some(refusal.to_string()),
             RejoinAction::StartOver(cluster) => Some(format!(

@@ -142,7 +142,7 @@ fn a_promoted_site_lacks_at_most_the_last_second_and_the_lost_site_returns_as_it
 
 #[test]
 fn a_founder_that_fails_during_a_promotion_and_returns_discards_no_acknowledged_swap() {
-    for seed in LOST_FOUNDERS.take(3) {
+    for seed in LOST_FOUNDERS.take(4) {
         let (result, report) = play(seed, None);
 
         assert!(result.starts_with("ok"), "seed {seed}:\n{report}");

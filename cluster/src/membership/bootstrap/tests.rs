@@ -253,6 +253,7 @@ pub fn node(name: &str, id: u64) -> NodeInfo {
         secrets: Vec::new(),
         set_aside: false,
         agreed_founder: None,
+        withdrawn_founder: None,
         topology: None,
         moved: Vec::new(),
         site: String::new(),

@@ -31,6 +31,8 @@ enum LostFounder {
     Withdrawn,
     /// The first site starts before the other standbys, so it cannot learn of the promotion.
     Unnoticed,
+    /// As `Withdrawn`, but later all hosts fail. The founder starts first, and the first site before the other standbys.
+    FirstAfterWithdrawal,
 }
 
 impl World {
@@ -103,7 +105,12 @@ impl World {
         world.hosts.clear();
         (0..=FOUNDER).for_each(|_| world.add_host());
         world.hosts.iter().for_each(|host| host.set_wall_error(0));
-        let kinds = [LostFounder::Awaited, LostFounder::Withdrawn, LostFounder::Unnoticed];
+        let kinds = [
+            LostFounder::Awaited,
+            LostFounder::Withdrawn,
+            LostFounder::Unnoticed,
+            LostFounder::FirstAfterWithdrawal,
+        ];
         let kind = kinds[(seed - LOST_FOUNDERS.start) as usize % kinds.len()];
         world.lose_founder(kind).map_err(|violation| format!("at {} ms {violation}", world.now))
     }
@@ -121,7 +128,7 @@ impl World {
                 return Err("a promotion was not refused while the first site answered".to_owned());
             }
         }
-        if kind == LostFounder::Withdrawn {
+        if matches!(kind, LostFounder::Withdrawn | LostFounder::FirstAfterWithdrawal) {
             for host in OTHER_STANDBYS {
                 let answer =
                     self.ask_standby(host, |node| async move { node.members.withdraw_agreement().await })?;
@@ -131,6 +138,7 @@ impl World {
         match kind {
             LostFounder::Awaited => self.complete_promotion()?,
             LostFounder::Withdrawn | LostFounder::Unnoticed => self.start_overtaken_founder()?,
+            LostFounder::FirstAfterWithdrawal => self.start_withdrawn_founder_first()?,
         }
         self.until_all_serve()?;
         self.end_faults();
@@ -211,6 +219,27 @@ impl World {
         if self.hosts[FOUNDER].serving(self.now).is_some() {
             return Err("the founder serves beside the first site".to_owned());
         }
+        self.hosts[FOUNDER].wipe(self.now);
+        self.removed.clear();
+        Ok(())
+    }
+
+    /// The founder finds no other host at its start, so it serves until it meets the first site.
+    fn start_withdrawn_founder_first(&mut self) -> Result<(), String> {
+        self.until_serving(FIRST_SITE.to_vec())?;
+        self.swap_for(OPERATOR)?;
+        self.kill_all(u64::MAX);
+        // Only the founder may end, and it has a lease until then.
+        self.removed.insert(FOUNDER);
+        self.is_switching = true;
+        self.start_soon(&[FOUNDER]);
+        self.step_until("the founder runs", |world| world.hosts[FOUNDER].serving(world.now).is_some())?;
+
+        self.start_soon(&FIRST_SITE);
+        self.step_until("the founder stops", |world| world.hosts[FOUNDER].serving(world.now).is_none())?;
+        self.is_switching = false;
+        self.start_soon(&OTHER_STANDBYS);
+        self.until_serving(FIRST_SITE.to_vec())?;
         self.hosts[FOUNDER].wipe(self.now);
         self.removed.clear();
         Ok(())

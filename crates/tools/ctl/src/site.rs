@@ -33,7 +33,7 @@ pub enum Step {
     },
     /// Give up a promotion whose founder is lost. Changes that the founder has acknowledged are lost
     Withdraw {
-        /// Do not ask whether the founder is stopped
+        /// Do not ask
         #[arg(long)]
         yes: bool,
     },
@@ -45,7 +45,8 @@ const USUAL_PROMOTION: Duration = Duration::from_secs(15);
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
 const WITHDRAWN: &str = "the promotion is withdrawn, and the changes that its founder has acknowledged are lost\n\
-    Start the former site, or repeat `vedette ctl site promote`. Start the founder only with an empty data folder.";
+    Start the former site, or repeat `vedette ctl site promote`. Restart the API servers that have used the founder. \
+    The founder joins again once its data folder is empty.";
 
 pub async fn run(
     client: &Client,
@@ -64,7 +65,7 @@ pub async fn run(
         Some(Step::Withdraw { yes }) => {
             if !yes {
                 confirm(
-                    "The changes that the founder has acknowledged since the promotion are lost. Is the founder stopped?",
+                    "The changes that the founder has acknowledged since the promotion are lost. Give up this promotion?",
                 )?;
             }
             client.call(routes::WITHDRAW_PROMOTION).await.map_err(with_hint_on_tokens)?;
