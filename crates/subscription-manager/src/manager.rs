@@ -73,7 +73,7 @@ impl Manager {
             ),
         };
         let startup = Startup::open(config.node.clone()).await?;
-        Ok(Manager { parts: ManagerParts::new(config, auth), startup, sip, grpc })
+        Ok(Manager { parts: ManagerParts::new(config, auth, startup.waiting()), startup, sip, grpc })
     }
 
     /// Checks the configuration without binding ports or opening files.

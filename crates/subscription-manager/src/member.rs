@@ -58,11 +58,15 @@ pub struct Phases {
 const RECORD_SHARE: u64 = 4;
 
 impl ManagerParts {
-    pub fn new(config: ManagerConfig, auth: Option<AuthLink>) -> ManagerParts {
+    pub fn new(
+        config: ManagerConfig,
+        auth: Option<AuthLink>,
+        waiting: watch::Receiver<String>,
+    ) -> ManagerParts {
         let link = ApiLink::default();
         ManagerParts {
             reloader: ManagerReloader::new(&config),
-            services: ManagerServices::new(&config, &link),
+            services: ManagerServices::new(&config, &link, waiting),
             groups: GroupsService::default(),
             demux: Arc::default(),
             members: Arc::default(),

@@ -24,6 +24,7 @@ use rpc::v1::readers_server::ReadersServer;
 use rpc::v1::record_server::RecordServer;
 use rpc::v1::support_links_server::SupportLinksServer;
 use rpc::v1::support_server::SupportServer;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
@@ -49,7 +50,7 @@ pub struct ManagerServices {
 }
 
 impl ManagerServices {
-    pub fn new(config: &ManagerConfig, link: &ApiLink) -> ManagerServices {
+    pub fn new(config: &ManagerConfig, link: &ApiLink, waiting: watch::Receiver<String>) -> ManagerServices {
         let history = HistoryService { link: link.clone() };
         let readers = ReadersService { link: link.clone(), session_key: config.session_key() };
         ManagerServices {
@@ -62,6 +63,7 @@ impl ManagerServices {
             admin: AdminService {
                 link: link.clone(),
                 controls: OnceJoined::default(),
+                waiting,
                 started: Instant::now(),
                 vitals: Vitals::default(),
                 observer: OnceJoined::default(),

@@ -162,6 +162,8 @@ impl<'a> GroupState<'a> {
             "Check the disk and the log of this manager."
         } else if answering >= self.majority() {
             "They cannot work together: check the network between them, their disks and their logs."
+        } else if self.observations.agreed_founder.is_some() {
+            "A promotion has begun and not ended: see \"An unfinished promotion\" in docs/sites.md."
         } else if can_promote(self.observations) {
             "Check the network to the serving site. Only if that site is lost, run `vedette ctl site promote`."
         } else {

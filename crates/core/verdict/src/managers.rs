@@ -77,6 +77,9 @@ fn down(observations: &Observations, member: &ObservedMember, groups: &[GroupSta
     };
     let reason = if error.is_empty() { String::new() } else { format!(": {error}") };
     let mut remedy = "Start it, or check its network.".to_owned();
+    if member.is_standby && may_be_promoted(observations) {
+        remedy += " If its site was promoted, take a backup first: this site then loses its later changes.";
+    }
     // A removal needs a majority.
     if !groups.iter().any(GroupState::is_lost) {
         remedy += &format!(" If it is gone for good: `vedette ctl member remove {name}`.");
@@ -176,17 +179,18 @@ fn standby_site(observations: &Observations, groups: &[GroupState<'_>], verdict:
         verdict.tolerance.sites = usize::from(has_serving_site && !groups.iter().any(GroupState::is_lost));
         return;
     };
-    let remedy = if 2 * answering.len() < standbys.len() {
-        "Check the standbys and the network between the sites. If that site may have been promoted, take a backup first: this site \
-         loses its later changes when it meets the new cluster."
-    } else {
-        "Check the standbys and the network between the sites."
-    };
+    let remedy = "Check the standbys and the network between the sites.";
     verdict.findings.push(FindingKind::StandbySiteDown.at(
         ServicePart::Site(first.site.clone()),
         text,
         remedy,
     ));
+}
+
+/// Returns whether the silent standbys are enough for a promotion.
+fn may_be_promoted(observations: &Observations) -> bool {
+    let standbys = || observations.members.iter().filter(|member| member.is_standby);
+    2 * standbys().filter(|member| member.report.is_none()).count() > standbys().count()
 }
 
 fn has_wrong_clock(observations: &Observations, manager: &str) -> bool {

@@ -285,7 +285,8 @@ fn the_remedy_for_a_silent_standby_site_says_what_its_promotion_would_discard() 
 
     let findings = judge(&observed).findings;
 
-    assert!(findings.iter().any(|finding| finding.remedy.contains("loses its later changes")));
+    let start = findings.iter().find(|finding| finding.remedy.starts_with("Start it")).unwrap();
+    assert!(start.remedy.contains("loses its later changes"));
 }
 
 #[test]

@@ -46,6 +46,8 @@ const MAX_BACKUP_REPEATS: usize = 5;
 pub struct AdminService {
     pub(super) link: ApiLink,
     pub(super) controls: OnceJoined<ClusterControls>,
+    /// Why this manager does not take part yet.
+    pub(super) waiting: watch::Receiver<String>,
     pub(super) started: Instant,
     pub vitals: Vitals,
     pub observer: OnceJoined<Observer>,
@@ -200,7 +202,10 @@ impl Admin for AdminService {
     }
 
     async fn status(&self, request: Request<StatusRequest>) -> Result<Response<NodeStatus>, Status> {
-        let api = self.link.api()?;
+        let waits = |_| {
+            Status::unavailable(format!("it runs, but does not take part yet: {}", *self.waiting.borrow()))
+        };
+        let api = self.link.api().map_err(waits)?;
         let observer = self.observer.get()?;
         observer.processes.record_probe(request.metadata());
         let mut groups = vec![codec::group(&api.system, AgentCounts::default())];

@@ -201,20 +201,28 @@ fn sites(cluster: &ClusterStatus) -> String {
         let (until, lag) = least.map(|copy| (copy.complete_until.clone(), lag(copy))).unwrap_or_default();
         table.row([member.site.clone(), member.name.clone(), state.to_owned(), until, lag].map(or_dash));
     }
-    match members.iter().any(|member| member.is_standby) {
-        true => [table.render()].into_iter().chain(site_finding(cluster)).collect::<Vec<_>>().join("\n"),
-        false => format!(
-            "{}\nthere are no standbys; docs/sites.md shows how to add them. After a promotion the managers of both sites appear as they join",
-            table.render()
-        ),
+    let mut lines = vec![table.render()];
+    lines.extend(site_findings(cluster));
+    if lines.len() == 1 && !members.iter().any(|member| member.is_standby) {
+        lines.push("there are no standbys; docs/sites.md shows how to add them. After a promotion the managers of both sites appear as they join".to_owned());
     }
+    lines.join(
+        "
+",
+    )
 }
 
-/// Returns the first finding of the verdict that concerns a whole site.
-fn site_finding(cluster: &ClusterStatus) -> Option<String> {
-    let kinds = [FindingKind::GroupDown, FindingKind::StandbySiteDown].map(FindingKind::name);
-    let finding = findings(cluster).find(|finding| kinds.contains(&finding.kind.as_str()))?;
-    Some(printable(&format!("{} {}", finding.text, finding.remedy)))
+/// Returns the first finding of each kind that concerns the sites.
+fn site_findings(cluster: &ClusterStatus) -> impl Iterator<Item = String> {
+    let kinds = [
+        FindingKind::SecondCluster,
+        FindingKind::GroupDown,
+        FindingKind::StandbySiteDown,
+        FindingKind::StandbyDown,
+    ];
+    let first =
+        kinds.into_iter().filter_map(|kind| findings(cluster).find(|finding| finding.kind == kind.name()));
+    first.map(|finding| printable(&format!("{} {}", finding.text, finding.remedy)))
 }
 
 fn lag(copy: &StandbyCopy) -> String {

@@ -379,7 +379,7 @@ impl Failures {
             (_, Some(status)) => status,
             (Some(_), None) => Status::unimplemented("every manager that answers runs an older release"),
             (None, None) if managers.in_turn().is_empty() => Status::unavailable(format!(
-                "{NO_ANSWER} ({}): they belong to a replaced cluster",
+                "{NO_ANSWER} ({}): they belong to a replaced cluster. If the newer cluster was given up, restart this API server",
                 managers.addresses()
             )),
             (None, None) if self.no_answer.is_empty() => {

@@ -204,7 +204,8 @@ impl ManagerClient {
         let remedy = if ours.is_drill() != theirs.is_drill() {
             "one of them is a drill; give the managers of the drill addresses of their own in `manager.members`"
         } else if ours.succeeds(theirs) {
-            "restart it unless it does that itself, so that it joins; the changes that only its cluster has are lost"
+            "restart it unless it does that itself, so that it joins; the changes that only its cluster has are lost. If the newer \
+             cluster was given up, restart this API server instead"
         } else {
             "choose the cluster to keep; the changes that only the other cluster has acknowledged are lost. Stop all managers of that \
              other cluster, move their data folders aside, and start them with a `manager.members` that lists the chosen cluster"
