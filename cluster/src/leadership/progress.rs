@@ -4,9 +4,10 @@
 //! | member | is behind when | then |
 //! |---|---|---|
 //! | a follower | it lacks records or answers that a majority had two ticks ago, or its proposals do not reach the leader | the leader grants it no lease, and reports it as silent |
+//! | a follower | it lastingly lacks the end of the leader's log, without which it has no lease | the same |
 //! | the leader | a majority without it would commit much faster (`speeds`) | it resigns: it sends nothing, so the followers elect another leader |
 //!
-//! Each measure compares a member with a majority, so no duty moves when all are slow. Both consequences are silences, which the rules of
+//! A duty moves only to members that can do it better, so no leader changes when all are slow. Both consequences are silences, which the rules of
 //! `lease` make safe, and which a manager of 0.4.0 understands.
 //!
 //! Times are counted in ticks of the heartbeat. A leader that is short of CPU time has fewer ticks, and so is more patient. This type reads
@@ -91,7 +92,7 @@ pub struct FollowerSample {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MemberPace {
     Timely,
-    /// The member is behind, but so is the majority.
+    /// The member's answers are late, but so are those of the majority.
     Waiting,
     /// The member is down or cut off, and so loses its duty without this rule. A restart must not earn it a hold-down.
     Silent,
@@ -179,7 +180,7 @@ impl MemberHistory {
     fn record(&mut self, pace: MemberPace) {
         self.lateness = match pace {
             MemberPace::Timely => self.lateness.saturating_sub(TIMELY_TICK),
-            // Where all disks are slow no tick is timely. Without this decay, single late ticks would add up to a hold-down without an end.
+            // Where all links are slow no tick is timely. Without this decay, single late ticks would add up to a hold-down without an end.
             MemberPace::Silent | MemberPace::Waiting => self.lateness.saturating_sub(1),
             MemberPace::Slow => MAX_LATENESS.min(self.lateness + 1),
             MemberPace::Late => MAX_LATENESS.min(self.lateness + LATE_TICK),
@@ -249,10 +250,14 @@ fn follower_pace(
     let lacks_proposals = !follower.can_propose && has_answered && sample.leader != MemberPace::Late;
     if follower.stored < earlier.committed || lacks_answers || lacks_proposals {
         MemberPace::Late
-    } else if has_answered && follower.stored >= earlier.end {
-        MemberPace::Timely
-    } else {
+    } else if !has_answered {
         MemberPace::Waiting
+    } else if follower.stored < earlier.end {
+        // A lease needs the whole log. Where all disks are slow, a follower can lack the newest record at every tick, and yet hardly be
+        // behind the majority. Its lamps would stay frozen for as long as changes come in.
+        MemberPace::Slow
+    } else {
+        MemberPace::Timely
     }
 }
 
@@ -328,6 +333,23 @@ mod tests {
         };
 
         assert_eq!([MemberPace::Timely, MemberPace::Late].map(held_down), [true, false]);
+    }
+
+    #[test]
+    fn beside_slow_disks_a_follower_is_held_down_only_if_it_never_has_the_whole_log() {
+        let held_down = |timely_ticks| {
+            let mut group = TestedGroup::new();
+            for _ in 0..20 {
+                group.run(timely_ticks, keeps_up);
+                group.run(10 - timely_ticks, |sample| {
+                    sample.log.committed -= 4;
+                    tested(sample).stored -= 2;
+                });
+            }
+            group.progress.is_held_down(TESTED)
+        };
+
+        assert_eq!([0, 4].map(held_down), [true, false]);
     }
 
     #[test]
