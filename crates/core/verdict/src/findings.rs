@@ -196,6 +196,14 @@ impl FindingKind {
         )
     }
 
+    /// Returns whether the named manager answers, and does not do its work.
+    pub(crate) fn disables_manager(self) -> bool {
+        matches!(
+            self,
+            FindingKind::ReplicaBehind | FindingKind::ManagerCutOff | FindingKind::ManagerNotServing
+        )
+    }
+
     pub(crate) fn is_outage(self) -> bool {
         self.severity() == FindingSeverity::Outage
     }

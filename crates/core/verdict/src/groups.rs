@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::findings::{ClusterVerdict, Finding, FindingKind, PhonesServed, ServicePart};
 use crate::observations::{GroupReport, Observations, ObservedMember};
-use crate::{half_alive, words};
+use crate::words;
 
 /// Dispatchers keep a request for this time, so phones do not notice a shorter election.
 const MAX_ELECTION: Duration = Duration::from_secs(3);
@@ -56,12 +56,19 @@ pub fn judge(observations: &Observations, groups: &[GroupState<'_>], verdict: &m
         let serves_some = groups.iter().any(|state| state.group != 0 && !state.is_lost());
         verdict.served = if serves_some { PhonesServed::Partly } else { PhonesServed::No };
     }
-    let half_alive: Vec<_> =
-        half_alive::managers(observations).iter().map(|(member, _)| member.node).collect();
-    verdict.tolerance.managers =
-        groups.iter().map(|state| state.spare_replicas(&half_alive)).min().unwrap_or(0);
-    verdict.tolerance.zones = groups.iter().map(|state| state.spare_zones(&half_alive)).min().unwrap_or(0);
     verdict.findings.extend(layout(observations, groups));
+}
+
+/// Sets how many managers and zones can fail. A manager with a finding about its own work is no spare, even if its replicas are current.
+pub fn set_tolerance(groups: &[GroupState<'_>], verdict: &mut ClusterVerdict) {
+    let disabled: Vec<_> = verdict
+        .faults()
+        .filter(|finding| finding.kind.disables_manager())
+        .map(|finding| finding.part.clone())
+        .collect();
+    verdict.tolerance.managers =
+        groups.iter().map(|state| state.spare_replicas(&disabled)).min().unwrap_or(0);
+    verdict.tolerance.zones = groups.iter().map(|state| state.spare_zones(&disabled)).min().unwrap_or(0);
 }
 
 impl<'a> GroupState<'a> {
@@ -180,9 +187,9 @@ impl<'a> GroupState<'a> {
         self.voters.iter().filter_map(|node| self.observations.member(*node))
     }
 
-    fn current_members(&self, half_alive: &[u64]) -> impl Iterator<Item = &'a ObservedMember> {
+    fn current_members(&self, disabled: &[ServicePart]) -> impl Iterator<Item = &'a ObservedMember> {
         self.voting_members()
-            .filter(|member| !half_alive.contains(&member.node))
+            .filter(|member| !disabled.contains(&member.part()))
             .filter(|member| !self.is_lost() && self.has_started_at(member) && !self.is_behind_at(member))
     }
 
@@ -192,24 +199,22 @@ impl<'a> GroupState<'a> {
         member.report.as_ref().is_some_and(|report| is_led || !report.is_new)
     }
 
-    fn spare_replicas(&self, half_alive: &[u64]) -> usize {
-        self.current_members(half_alive).count().saturating_sub(self.majority())
+    fn spare_replicas(&self, disabled: &[ServicePart]) -> usize {
+        self.current_members(disabled).count().saturating_sub(self.majority())
     }
 
     /// The zones with the most replicas fail first.
-    fn spare_zones(&self, half_alive: &[u64]) -> usize {
-        let mut counts: Vec<_> = count_by_zone(self.current_members(half_alive)).into_values().collect();
+    fn spare_zones(&self, disabled: &[ServicePart]) -> usize {
+        let mut counts: Vec<_> = count_by_zone(self.current_members(disabled)).into_values().collect();
         counts.sort_unstable_by(|one, other| other.cmp(one));
-        let spare = self.spare_replicas(half_alive);
+        let spare = self.spare_replicas(disabled);
         (1..=counts.len()).take_while(|zones| counts[..*zones].iter().sum::<usize>() <= spare).count()
     }
 }
 
 /// A promotion is refused while most managers of the serving site answer.
 fn can_promote(observations: &Observations) -> bool {
-    let answering = observations.serving_site().filter(|member| member.report.is_some()).count();
-    observations.reports().any(|(member, _)| member.is_standby)
-        && 2 * answering <= observations.serving_site().count()
+    observations.reports().any(|(member, _)| member.is_standby) && !observations.most_voters_answer()
 }
 
 /// Returns the weaknesses that the cluster has while all managers run.

@@ -2,6 +2,7 @@
 //!
 //! Such a manager may be current through the present leader. A majority that needs it serves slowly or not at all, so it is no spare.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::findings::{Finding, FindingKind};
@@ -18,18 +19,18 @@ struct BrokenLink<'a> {
     to: &'a ObservedMember,
 }
 
-/// Returns the half-alive managers of the serving site, each with one finding.
-pub fn managers(observations: &Observations) -> Vec<(&ObservedMember, Finding)> {
-    let mut found = Vec::new();
+/// Returns the half-alive managers of the serving site, by their node ids, each with one finding.
+pub fn managers(observations: &Observations) -> BTreeMap<u64, Finding> {
+    let mut found = BTreeMap::new();
     let mut broken = broken_links(observations);
     while let Some(member) = most_broken(&broken) {
         let links: Vec<_> = broken.extract_if(.., |link| link.touches(member)).collect();
-        found.push((member, cut_off(member, &links)));
+        found.insert(member.node, cut_off(member, &links));
     }
     for member in observations.serving_site() {
         // A broken link also stops a manager's progress, and names the cause.
-        if found.iter().all(|(other, _)| other.node != member.node) {
-            found.extend(without_progress(observations, member).map(|finding| (member, finding)));
+        if let Some(finding) = without_progress(observations, member) {
+            found.entry(member.node).or_insert(finding);
         }
     }
     found
@@ -81,9 +82,9 @@ fn without_progress(observations: &Observations, member: &ObservedMember) -> Opt
     let remedy = if own.sync >= SLOW_SYNC {
         format!("A sync of its disk takes {} ms: repair or replace the disk.", own.sync.as_millis())
     } else {
-        "Check its CPU, its disk, and its links to the other managers.".to_owned()
+        format!("If this lasts, check its CPU, its disk, and its link to {observers}.")
     };
-    Some(FindingKind::ManagerNotServing.at(
+    Some(FindingKind::ReplicaBehind.at(
         member.part(),
         format!(
             "Manager {} does not keep up with the others, so they serve its phones. Seen by manager {observers}.",

@@ -1,11 +1,12 @@
 //! Judges each manager, and the site of the standbys.
 
 use crate::findings::{ClusterVerdict, FailureTolerance, Finding, FindingKind, PhonesServed, ServicePart};
-use crate::groups::{GroupState, Leadership};
+use crate::groups::{self, GroupState, Leadership};
 use crate::observations::{ManagerReport, Observations, ObservedMember};
 use crate::{half_alive, words};
 
 pub fn judge(observations: &Observations, groups: &[GroupState<'_>], verdict: &mut ClusterVerdict) {
+    let mut half_alive = half_alive::managers(observations);
     for member in &observations.members {
         verdict.findings.extend(match &member.report {
             None if member.is_standby && observations.agreed_founder == Some(member.node) => {
@@ -13,18 +14,14 @@ pub fn judge(observations: &Observations, groups: &[GroupState<'_>], verdict: &m
             }
             None => Some(down(observations, member, groups)),
             Some(_) if member.is_standby => standby(member, groups),
-            Some(report) => voter(observations, member, report, groups),
+            // A half-alive manager is often behind or refuses requests too, and its own finding has the cause.
+            Some(report) => {
+                half_alive.remove(&member.node).or_else(|| voter(observations, member, report, groups))
+            }
         });
     }
+    groups::set_tolerance(groups, verdict);
     all_refusing(observations, verdict);
-    for (member, finding) in half_alive::managers(observations) {
-        // A manager that is cut off from all others is also behind, and one finding is enough.
-        if !verdict.is_missing(&member.name) {
-            // That manager refuses requests too, and this finding has the cause.
-            verdict.findings.retain(|other| !is_refusal(other) || other.part != finding.part);
-            verdict.findings.push(finding);
-        }
-    }
     // During a switchover the standbys are the former voters, and either site can be promoted.
     if !(observations.is_switching_sites && groups.iter().any(GroupState::is_lost)) {
         standby_site(observations, groups, verdict);
@@ -33,6 +30,7 @@ pub fn judge(observations: &Observations, groups: &[GroupState<'_>], verdict: &m
 
 /// Managers that refuse requests are an outage if no other manager can get these requests, although every group has a leader.
 fn all_refusing(observations: &Observations, verdict: &mut ClusterVerdict) {
+    let is_refusal = |finding: &Finding| finding.kind == FindingKind::ManagerNotServing;
     let refusing = verdict.findings.iter().filter(|finding| is_refusal(finding)).count();
     let answering = observations.serving_site().filter(|member| member.report.is_some()).count();
     if refusing == 0 || refusing < answering {
@@ -51,10 +49,6 @@ fn all_refusing(observations: &Observations, verdict: &mut ClusterVerdict) {
         "No manager accepts requests.",
         remedy,
     ));
-}
-
-fn is_refusal(finding: &Finding) -> bool {
-    finding.kind == FindingKind::ManagerNotServing
 }
 
 fn silent_founder(member: &ObservedMember) -> Finding {
@@ -76,6 +70,13 @@ fn down(observations: &Observations, member: &ObservedMember, groups: &[GroupSta
         (FindingKind::ManagerDown, "Manager")
     };
     let reason = if error.is_empty() { String::new() } else { format!(": {error}") };
+    let text = format!("{role} {name} does not answer{reason}.");
+    let has_leaders = groups.iter().all(|state| matches!(state.leadership, Leadership::Led(_)));
+    if has_leaders && !groups.is_empty() && !member.is_standby && !observations.most_voters_answer() {
+        // Most managers work, although they do not answer here. The usual remedy would advise the removal of a healthy manager.
+        let remedy = "Other managers still work with most of those that do not answer here. Check the network from this process to them.";
+        return kind.at(member.part(), text, remedy);
+    }
     let mut remedy = "Start it, or check its network.".to_owned();
     if member.is_standby && may_be_promoted(observations) {
         remedy += " If its site was promoted, take a backup first: this site then loses its later changes.";
@@ -84,7 +85,7 @@ fn down(observations: &Observations, member: &ObservedMember, groups: &[GroupSta
     if !groups.iter().any(GroupState::is_lost) {
         remedy += &format!(" If it is gone for good: `vedette ctl member remove {name}`.");
     }
-    kind.at(member.part(), format!("{role} {name} does not answer{reason}."), remedy)
+    kind.at(member.part(), text, remedy)
 }
 
 fn standby(member: &ObservedMember, groups: &[GroupState<'_>]) -> Option<Finding> {

@@ -172,6 +172,10 @@ impl Observations {
         self.members.iter().filter(|member| !member.is_standby)
     }
 
+    pub(crate) fn most_voters_answer(&self) -> bool {
+        2 * self.serving_site().filter(|member| member.report.is_some()).count() > self.serving_site().count()
+    }
+
     /// Returns the members that answer, with their reports.
     pub(crate) fn reports(&self) -> impl Iterator<Item = (&ObservedMember, &ManagerReport)> {
         self.members.iter().filter_map(|member| Some((member, member.report.as_ref()?)))

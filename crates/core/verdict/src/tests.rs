@@ -92,10 +92,22 @@ fn a_manager_may_refuse_requests_only_while_it_starts() {
     let mut observed = cluster("abc", 0);
     report(&mut observed, 2).refuses_requests = true;
     assert_eq!(found(&observed), ["manager_not_serving m2"]);
+    assert_eq!(judge(&observed).tolerance.managers, 0);
 
     report(&mut observed, 2).is_new = true;
 
     assert_eq!(found(&observed), NONE);
+}
+
+#[test]
+fn an_observer_that_reaches_only_a_minority_of_working_managers_advises_no_removal() {
+    let mut observed = cluster("abc", 0);
+    observed.members[0].report = None;
+    assert!(judge(&observed).findings[0].remedy.contains("member remove"));
+
+    observed.members[1].report = None;
+
+    assert!(judge(&observed).findings.iter().all(|finding| !finding.remedy.contains("member remove")));
 }
 
 #[test]
@@ -501,7 +513,7 @@ fn a_manager_that_does_not_keep_up_is_no_spare_and_its_slow_disk_is_named() {
 
     let verdict = judge(&observed);
 
-    assert_eq!(found(&observed), ["manager_not_serving m2"]);
+    assert_eq!(found(&observed), ["replica_behind m2"]);
     assert_eq!((verdict.served, verdict.tolerance.managers), (PhonesServed::Yes, 0));
     assert!(verdict.findings[0].text.ends_with("Seen by manager m1."));
     assert!(verdict.findings[0].remedy.contains("300 ms"));
