@@ -1,6 +1,7 @@
 //! Counts the requests of phones that got 503, 504 or no answer in the last seconds, for the verdict. A served request costs nothing here.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use sip::{Instant, Message};
@@ -43,6 +44,12 @@ pub(crate) struct RecentFailures([(u64, u32); SECONDS]);
 pub(crate) struct ManagerFailures {
     total: RecentFailures,
     by_domain: BTreeMap<String, RecentFailures>,
+    search: OverdueSearch,
+}
+
+/// Finds each request that has waited too long, once.
+#[derive(Debug, Default)]
+pub(crate) struct OverdueSearch {
     searched_at: Instant,
 }
 
@@ -79,15 +86,11 @@ impl ManagerFailures {
         }
     }
 
-    /// Returns, once a second, the times of arrival of the requests that have waited too long since the last result.
-    pub fn take_overdue_arrivals(&mut self, now: Instant) -> Option<std::ops::Range<Instant>> {
-        if now - self.searched_at < SEARCH_EVERY {
-            return None;
-        }
+    /// See [`OverdueSearch::take_arrivals`].
+    pub fn take_overdue_arrivals(&mut self, now: Instant) -> Option<Range<Instant>> {
+        let arrivals = self.search.take_arrivals(now)?;
         self.by_domain.retain(|_, failures| failures.count(now).requests > 0);
-        let arrival = |at: Instant| Instant(at.0.saturating_sub(MAX_WAIT.as_millis() as u64));
-        let since = std::mem::replace(&mut self.searched_at, now);
-        Some(arrival(since)..arrival(now))
+        Some(arrivals)
     }
 
     pub fn report(&self, now: Instant) -> Option<ServerFailures> {
@@ -97,6 +100,18 @@ impl ManagerFailures {
         }
         let domains = self.by_domain.iter().map(|(domain, failures)| (domain.clone(), failures.count(now)));
         Some(ServerFailures { upstream: None, is_silent: false, total, domains: domains.collect() })
+    }
+}
+
+impl OverdueSearch {
+    /// Returns, once a second, the times of arrival of the requests that have waited too long since the last result.
+    pub fn take_arrivals(&mut self, now: Instant) -> Option<Range<Instant>> {
+        if now - self.searched_at < SEARCH_EVERY {
+            return None;
+        }
+        let arrival = |at: Instant| Instant(at.0.saturating_sub(MAX_WAIT.as_millis() as u64));
+        let since = std::mem::replace(&mut self.searched_at, now);
+        Some(arrival(since)..arrival(now))
     }
 }
 

@@ -13,10 +13,10 @@ use bytes::Bytes;
 use failover::Failover;
 use health::UpstreamHealth;
 use servers::{ServerList, Targets};
-use sip::{Instant, Message, RequestWriter, Scheme, Transport};
+use sip::{Instant, Message, Method, RequestWriter, Scheme, Transport};
 
 use crate::branch::Key;
-use crate::failures::{MAX_DOMAINS, RecentFailures, ServerFailures};
+use crate::failures::{MAX_DOMAINS, OverdueSearch, RecentFailures, ServerFailures, served_domain};
 use crate::forward::Forwarder;
 use crate::local_addresses::LocalAddresses;
 use crate::network::ServerAddress;
@@ -40,6 +40,7 @@ pub struct Upstream {
     pub(crate) failover: Failover<Arc<Relayed>>,
     pub(crate) health: UpstreamHealth,
     pub(crate) failures: RecentFailures,
+    overdue: OverdueSearch,
     /// Whether any server can be reached over TLS.
     pub(crate) has_tls: bool,
     /// Empty for the default upstream.
@@ -91,6 +92,7 @@ impl Upstream {
             failover: Failover::new(&settings.limits, settings.timings),
             health: UpstreamHealth::new(settings.timings, Instant(0)),
             failures: RecentFailures::default(),
+            overdue: OverdueSearch::default(),
             has_tls: false,
             domains: Vec::new(),
             served: Vec::new(),
@@ -113,6 +115,17 @@ impl Upstream {
 
     pub(crate) fn is_removed(&self) -> bool {
         matches!(self.standing, Standing::Removed { .. } | Standing::Vacant)
+    }
+
+    /// Counts the REGISTERs without an answer. An upstream that answers only OPTIONS is not silent, and yet serves no phone. Other requests
+    /// do not count, because some servers ignore the methods that they do not support.
+    pub(crate) fn count_overdue(&mut self, local: &LocalAddresses, now: Instant) {
+        let Some(arrivals) = self.overdue.take_arrivals(now) else { return };
+        for Relayed { request, .. } in self.failover.unanswered_from(arrivals).map(Arc::as_ref) {
+            if request.method() == Method::Register && served_domain(request, local).is_some() {
+                self.failures.record(now);
+            }
+        }
     }
 
     /// Returns the recent failures, unless there are none and the upstream answers. `position` is that of this upstream.

@@ -434,6 +434,7 @@ impl PbxSide {
             }
             return;
         }
+        upstream.count_overdue(&cx.presence.local, now);
         let waits = upstream.failover.unanswered() > 0;
         if upstream.health.is_probe_due(waits, now)
             && let Some((listener, options, target)) =

@@ -12,6 +12,7 @@
 //! it calls [`Failover::handle_timeout`] at the time that [`Failover::poll_timeout`] returns.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Range;
 use std::time::Duration;
 
 use sip::Instant;
@@ -305,6 +306,15 @@ impl<R: Clone> Failover<R> {
     /// Returns the number of requests without a response.
     pub fn unanswered(&self) -> usize {
         self.timers.len()
+    }
+
+    /// Returns the requests without a response that were added at these times.
+    pub fn unanswered_from(&self, arrivals: Range<Instant>) -> impl Iterator<Item = &R> {
+        let ends = arrivals.start + self.timings.give_up..arrivals.end + self.timings.give_up;
+        self.timers.iter().filter_map(move |(_, key)| match &self.entries.get(key)?.state {
+            State::Tried { request, ends_at, .. } if ends.contains(ends_at) => Some(request),
+            _ => None,
+        })
     }
 
     fn wake(&mut self, key: Key, now: Instant) {

@@ -363,6 +363,25 @@ fn a_silent_upstream_is_reported_with_its_domains_until_it_answers() {
 }
 
 #[test]
+fn an_upstream_that_answers_only_options_fails_each_register_after_five_seconds() {
+    let (mut proxy, mut sent, server) = proxy_with_server();
+    let register = parse(SUBSCRIBE.replace("SUBSCRIBE", "REGISTER"));
+    proxy.handle_phone_message(&register, &phone(), at(1), &mut sent);
+
+    for second in 2..10 {
+        proxy.handle_timeout(at(second), &mut sent);
+        let probes: Vec<_> = sent.to_servers.drain(..).filter(|sent| sent.starts_with(b"OPTIONS")).collect();
+        for probe in probes {
+            let response = ResponseWriter::new(&parse(probe), 200).finish();
+            proxy.handle_phone_message(&parse(response), &server, at(second), &mut sent);
+        }
+    }
+
+    let failures = proxy.failures(at(10));
+    assert_eq!((failures[0].is_silent, failures[0].total.requests), (false, 1));
+}
+
+#[test]
 fn an_upstream_that_answers_a_register_with_503_fails_until_it_accepts_one() {
     let (mut proxy, mut sent, server) = proxy_with_server();
     let mut failures_after = |status: u16| {
