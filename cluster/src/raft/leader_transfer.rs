@@ -97,6 +97,10 @@ impl RaftGroup {
         let mut live = self.live_voters();
         // A leader that must go takes any successor.
         if self.may_lead(self.node()) {
+            // The next leader does not know the hold-downs, and would give a half-alive member its subscriptions back.
+            if !self.followers_without_progress().is_empty() {
+                return None;
+            }
             live.retain(|voter| self.is_fit_to_lead(*voter));
         }
         let is_well = leads && live.iter().all(|voter| members.has_caught_up(*voter));
