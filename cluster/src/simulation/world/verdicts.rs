@@ -122,6 +122,10 @@ impl World {
                 }
                 continue;
             }
+            // The group was out of service for a part of the time, so a host that was behind before could not catch up.
+            if samples.iter().any(|sample| sample.verdict.names(&ServicePart::Group(group.0))) {
+                continue;
+            }
             let lacks_entry = |sample: &Sample, host: usize| {
                 sample
                     .applied
