@@ -13,6 +13,13 @@ class Hosts:
         """`subnet`: the first three bytes of the addresses, such as 10.78.1. Host N gets the address N."""
         self.name, self.hosts, self.subnet = name, list(hosts), subnet
         self.remove()
+        try:
+            self._create()
+        except BaseException:
+            self.remove()
+            raise
+
+    def _create(self):
         self._run("ip", "netns", "add", self._space("switch"))
         self._in("switch", "ip link add bridge type bridge; ip link set bridge up; ip link set lo up")
         for host in self.hosts:
@@ -62,9 +69,9 @@ class Hosts:
 
     def cut(self, one, other, both=True):
         """Drops the packets from `one` to `other`, and in the other direction if `both`, without an error to the sender."""
-        self._drop(one, other)
+        self.drop(one, other)
         if both:
-            self._drop(other, one)
+            self.drop(other, one)
 
     def isolate(self, host, but=()):
         for other in self.hosts:
@@ -74,6 +81,15 @@ class Hosts:
     def close_port(self, host: int, port: int) -> None:
         """Drops the packets to a TCP port. The host's own connections stay."""
         self._in(host, f"nft add rule inet faults input tcp dport {port} drop")
+
+    def drop(self, sender: int, receiver: int, match: str = "") -> None:
+        """Drops the packets from `sender` to `receiver`, or those of them that fit `match`, an expression of nft."""
+        self._in(receiver, f"nft 'add rule inet faults input ip saddr {self.address(sender)} {match} drop'")
+
+    def move_cable(self, host: int, to: "Hosts") -> None:
+        """Plugs a host into the bridge of another network. The host keeps its address and its connections."""
+        self._in("switch", f"ip link set port{host} netns {to._space('switch')}")
+        to._in("switch", f"ip link set port{host} master bridge up")
 
     def lose(self, percent):
         """Makes every host lose this percentage of the packets that it receives."""
@@ -87,9 +103,6 @@ class Hosts:
     def remove(self):
         for host in [*self.hosts, "switch"]:
             subprocess.run(["ip", "netns", "delete", self._space(host)], stderr=subprocess.DEVNULL, check=False)
-
-    def _drop(self, sender, receiver):
-        self._in(receiver, f"nft add rule inet faults input ip saddr {self.address(sender)} drop")
 
     def _space(self, host):
         return f"{self.name}-{host}"

@@ -4,12 +4,15 @@ The phones and the webhook are sockets of this process, which must be on the hos
 """
 
 import asyncio
+import dataclasses
 import http.server
 import json
+import math
 import shlex
 import socketserver
 import subprocess
 import threading
+import time
 from collections.abc import Coroutine
 from pathlib import Path
 from typing import Any
@@ -17,17 +20,17 @@ from typing import Any
 from phones import DOMAIN, Network, Publisher, Watcher
 from service import PATIENCE_SECONDS, PHONES, Cluster, until
 
-CHECKED_USERS, PAUSE_SECONDS = 10, 1
+CHECKED_USERS, PAUSE_SECONDS, RETRY_SECONDS = 10, 1, 0.1
 # Faults may delay or refuse requests, but cause none of these losses of crates/tools/load/README.md.
 FORBIDDEN_LOSSES = ("lost_publications", "watchers_lost_final_state", "wrong_states", "terminated_subscriptions", "malformed_messages")
 
 
 class OfficeDay:
-    def __init__(self, cluster: Cluster, program: Path, users: int) -> None:
+    def __init__(self, cluster: Cluster, program: Path, users: int, *flags: str) -> None:
         """Gives the cluster the settings of the office."""
         self.cluster, self.log = cluster, cluster.folder / "office.log"
         self.command = cluster.hosts.command(PHONES, program, "office", "--users", users, "--domain", DOMAIN, "--password", "%u-pw")
-        self.command += ["--upstream", f"{cluster.hosts.address(PHONES)}:5080", "--allow-remote"]
+        self.command += ["--upstream", f"{cluster.hosts.address(PHONES)}:5080", "--allow-remote", *flags]
         subprocess.run([*self.command, "--write-setup", cluster.folder / "office"], check=True, capture_output=True, text=True)
         words = shlex.split((cluster.folder / "office/settings.env").read_text())
         cluster.environment |= dict(word.split("=", 1) for word in words)
@@ -54,18 +57,72 @@ class OfficeDay:
         return [f"the office has {losses[kind]} {kind}" for kind in FORBIDDEN_LOSSES if losses.get(kind)]
 
 
+@dataclasses.dataclass
+class Wait:
+    """In seconds since 1970."""
+
+    began: float
+    ended: float = math.inf
+
+    @property
+    def seconds(self) -> float:
+        return min(self.ended, time.time()) - self.began
+
+
+class TimedPublisher(Publisher):
+    def __init__(self, network: Network, user: str) -> None:
+        super().__init__(network, user, 0)
+        # From the first PUBLISH of a change to its 200, so with retransmissions, Retry-After and further attempts.
+        self.waits: list[Wait] = []
+        # The time of the 200 for each number.
+        self.acknowledged_at: dict[int, float] = {}
+
+    async def keep_publishing(self, delay: float) -> None:
+        await asyncio.sleep(delay)
+        while True:
+            self.waits.append(Wait(time.time()))
+            await self.publish()
+            while self.acknowledged < self.published:
+                await asyncio.sleep(RETRY_SECONDS)
+                await self.publish()
+            self.waits[-1].ended = self.acknowledged_at[self.acknowledged] = time.time()
+            await asyncio.sleep(PAUSE_SECONDS)
+
+
+class TimedWatcher(Watcher):
+    def __init__(self, network: Network, publisher: TimedPublisher) -> None:
+        # The time, the number and the CSeq after each NOTIFY.
+        self.notifies: list[tuple[float, int, int]] = []
+        super().__init__(network, publisher, 0)
+
+    def notified(self, notify: Any) -> str:
+        answer = super().notified(notify)
+        self.notifies.append((time.time(), self.number, self.last_cseq))
+        return answer
+
+    def waits(self) -> list[Wait]:
+        """Returns for each acknowledged number the wait from its 200 until the watcher has that number or a newer one."""
+        waits = []
+        for number, acknowledged in list(self.publisher.acknowledged_at.items()):
+            shown = next((at for at, newest, _ in self.notifies if newest >= number), math.inf)
+            waits.append(Wait(acknowledged, max(acknowledged, shown)))
+        return waits
+
+
 class CheckedPhones:
     """Each user publishes increasing numbers, and has a watcher on UDP that never refreshes, because a refresh would repair its dialog."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: Cluster, users: int = CHECKED_USERS) -> None:
         self.loop = asyncio.new_event_loop()
         threading.Thread(target=self.loop.run_forever, daemon=True).start()
         self.network = Network([cluster.virtual_address])
         self.call(self.loop.create_datagram_endpoint(lambda: self.network, (cluster.hosts.address(PHONES), 5070)))
-        self.publishers = [Publisher(self.network, f"user{number}", 0) for number in range(CHECKED_USERS)]
-        self.watchers: list[Watcher] = []
+        self.publishers = [TimedPublisher(self.network, f"user{number}") for number in range(users)]
+        self.watchers: list[TimedWatcher] = []
         self.add_watchers()
-        self.tasks = [asyncio.run_coroutine_threadsafe(keep_publishing(publisher), self.loop) for publisher in self.publishers]
+        # The users take turns, so that one of them meets an outage at its beginning and measures its whole length.
+        turns = [publisher.keep_publishing(PAUSE_SECONDS * turn / users) for turn, publisher in enumerate(self.publishers)]
+        self.tasks = [asyncio.run_coroutine_threadsafe(turn, self.loop) for turn in turns]
 
     def add_watchers(self) -> None:
         """Makes dialogs through the dispatcher that has the address."""
@@ -75,6 +132,12 @@ class CheckedPhones:
         """Waits until every watcher has a number that was published after this call."""
         before = [(watcher, watcher.publisher.published) for watcher in self.watchers]
         until("new states at all watchers", lambda: all(watcher.number > number for watcher, number in before), seconds)
+
+    def lamp_waits(self) -> list[Wait]:
+        return [wait for watcher in self.watchers for wait in watcher.waits()]
+
+    def publish_waits(self) -> list[Wait]:
+        return [wait for publisher in self.publishers for wait in publisher.waits]
 
     def expect_older_state(self) -> None:
         """Accepts that a restore has undone the last numbers, with their entity-tags."""
@@ -88,8 +151,8 @@ class CheckedPhones:
         print(f"phones: {json.dumps(self.network.counts)}")
         return [json.dumps(violation) for violation in self.network.violations]
 
-    async def subscribe(self, publisher: Publisher) -> Watcher:
-        watcher = Watcher(self.network, publisher, 0)
+    async def subscribe(self, publisher: TimedPublisher) -> TimedWatcher:
+        watcher = TimedWatcher(self.network, publisher)
         while await watcher.subscribe(3600) != 200:
             await asyncio.sleep(PAUSE_SECONDS)
             watcher.begin()
@@ -97,12 +160,6 @@ class CheckedPhones:
 
     def call(self, work: Coroutine[Any, Any, Any]) -> Any:
         return asyncio.run_coroutine_threadsafe(work, self.loop).result(PATIENCE_SECONDS)
-
-
-async def keep_publishing(publisher: Publisher) -> None:
-    while True:
-        await publisher.publish()
-        await asyncio.sleep(PAUSE_SECONDS)
 
 
 def serve_webhook(address: str) -> tuple[str, list[str]]:
