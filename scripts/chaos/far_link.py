@@ -1,4 +1,4 @@
-"""A slow link between two networks of hosts.py. It delays Ethernet frames, so TCP meets the real round trip, and needs no netem."""
+"""A slow link between two bridges of hosts.py. It delays Ethernet frames, so TCP meets the real round trip, and needs no netem."""
 
 import collections
 import fcntl
@@ -17,9 +17,9 @@ MAX_FRAME = 2048
 
 
 class FarLink:
-    def __init__(self, one: Hosts, other: Hosts, round_trip: float) -> None:
+    def __init__(self, one: Hosts, other: Hosts, round_trip: float, other_bridge: str = "bridge") -> None:
         self.round_trip, self.dropped_until = round_trip, 0.0
-        ends = [open_end(one), open_end(other)]
+        ends = [open_end(one, "bridge", f"{one.name}-a"), open_end(other, other_bridge, f"{other.name}-b")]
         for direction in (ends, ends[::-1]):
             threading.Thread(target=self.carry, args=direction, daemon=True).start()
 
@@ -41,9 +41,9 @@ class FarLink:
             return  # The networks were removed.
 
 
-def open_end(hosts: Hosts) -> int:
-    end, name = os.open("/dev/net/tun", os.O_RDWR), hosts.name
+def open_end(hosts: Hosts, bridge: str, name: str) -> int:
+    end = os.open("/dev/net/tun", os.O_RDWR)
     fcntl.ioctl(end, TUNSETIFF, struct.pack("16sH22x", name.encode(), IFF_TAP | IFF_NO_PI))
-    subprocess.run(["ip", "link", "set", name, "netns", f"{name}-switch"], check=True)
-    subprocess.run(hosts.command("switch", "ip", "link", "set", name, "master", "bridge", "up"), check=True)
+    subprocess.run(["ip", "link", "set", name, "netns", f"{hosts.name}-switch"], check=True)
+    subprocess.run(hosts.command("switch", "ip", "link", "set", name, "master", bridge, "up"), check=True)
     return end

@@ -86,10 +86,13 @@ class Hosts:
         """Drops the packets from `sender` to `receiver`, or those of them that fit `match`, an expression of nft."""
         self._in(receiver, f"nft 'add rule inet faults input ip saddr {self.address(sender)} {match} drop'")
 
-    def move_cable(self, host: int, to: "Hosts") -> None:
-        """Plugs a host into the bridge of another network. The host keeps its address and its connections."""
-        self._in("switch", f"ip link set port{host} netns {to._space('switch')}")
-        to._in("switch", f"ip link set port{host} master bridge up")
+    def add_bridge(self, name: str) -> None:
+        """Adds a bridge without a connection to the first one, whose name is `bridge`."""
+        self._in("switch", f"ip link add {name} type bridge; ip link set {name} up")
+
+    def plug(self, host: int, bridge: str) -> None:
+        """Moves a host to another bridge, without an interruption of its link."""
+        self._in("switch", f"ip link set port{host} master {bridge}")
 
     def lose(self, percent):
         """Makes every host lose this percentage of the packets that it receives."""

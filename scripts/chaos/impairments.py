@@ -11,7 +11,6 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from far_link import FarLink
-from hosts import Hosts
 from service import DISPATCHERS, Cluster, until
 
 # A process with a slow CPU runs for this time between two stops, as under a CPU quota.
@@ -55,15 +54,12 @@ def slow_cpu(cluster: Cluster, host: int, seconds: float) -> Iterator[None]:
 @contextlib.contextmanager
 def slow_link(cluster: Cluster, host: int, seconds: float) -> Iterator[FarLink]:
     """Adds `seconds` to each round trip of the host."""
-    near = cluster.hosts
-    far = Hosts(f"{near.name}-far", (), near.subnet)
-    try:
-        link = FarLink(near, far, seconds)
-        near.move_cable(host, far)
-        yield link
-        far.move_cable(host, near)
-    finally:
-        far.remove()
+    hosts = cluster.hosts
+    hosts.add_bridge("far")
+    link = FarLink(hosts, hosts, seconds, "far")
+    hosts.plug(host, "far")
+    yield link
+    hosts.plug(host, "bridge")
 
 
 @contextlib.contextmanager
