@@ -55,6 +55,8 @@ MAX_MOVES = 2
 # A dispatcher that is cut off stays ready for some seconds (docs/monitoring.md), and the address moves after two failed checks.
 CHECK_SECONDS, FAILED_CHECKS = 0.5, 2
 UNREADY_SECONDS = 10
+# A phone reaches the other dispatcher with its next retransmission (T2 of RFC 3261).
+RETRANSMISSION_SECONDS = 4
 UPGRADE_DISK_SECONDS, UPGRADE_STEP_SECONDS, UPGRADE_DAY_SECONDS = 0.3, 20, 130
 BURNERS_PER_CORE = 4
 # Clusters start one at a time, because many starts at once would be an overload for the cases that run.
@@ -180,7 +182,7 @@ def play_fault(impairment: Impairment, role: Role, day: Day) -> Outcome:
     limit: float = SERVED_AGAIN_SECONDS
     if role is Role.DISPATCHER:
         day.cleanup.enter_context(in_background(partial(follow_readiness, day)))
-        limit += UNREADY_SECONDS + FAILED_CHECKS * CHECK_SECONDS
+        limit += UNREADY_SECONDS + FAILED_CHECKS * CHECK_SECONDS + RETRANSMISSION_SECONDS
 
     with verdicts.fault() as fault, impairment.hold(cluster, host):
         announce(f"{impairment.name} at {cluster.part(host)}")
