@@ -1,6 +1,7 @@
 """Counts the moves of duties: the leaders of the groups by the logs of the managers, and the owners of subscriptions by their NOTIFYs.
 
 Neither source needs an answer of a half-alive manager, and neither misses a move between two questions.
+The count of owners is an upper bound: an owner also begins a new epoch after some failures of a NOTIFY.
 """
 
 import collections
