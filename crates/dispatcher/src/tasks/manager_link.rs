@@ -26,6 +26,9 @@ use crate::receiver::Receiver;
 const CONNECT: Duration = Duration::from_secs(1);
 /// Time for writing the last pings.
 const LAST_PINGS: Duration = Duration::from_millis(200);
+/// The bytes that make a ping larger than one packet. They are in the Via, so the response has them too. Otherwise a link with a wrong MTU
+/// would pass the pings of each new connection, and seem to work.
+const PADDING: usize = 1_500;
 
 /// Connects and serves until the manager leaves or `closing` is cancelled.
 pub async fn run(link: Arc<Link>, receiver: Arc<Receiver>, closing: CancellationToken) {
@@ -194,7 +197,8 @@ async fn ping(link: &Link, address: SocketAddr, receiver: &Receiver, outbox: &Ou
 
 fn ping_request(link: &Link, manager: SocketAddr, receiver: &Receiver) -> Bytes {
     let sequence = link.pings.fetch_add(1, Ordering::Relaxed) & 0x7fff_ffff;
-    let via = [receiver.local.inner_via(), &branch::ping(sequence)].concat();
+    let via =
+        [receiver.local.inner_via(), &branch::ping(sequence), ";padding=", &"x".repeat(PADDING)].concat();
     let ping = RequestOrigin { via, number: sequence.into() }.ping(
         receiver.local.inner(),
         manager,
