@@ -54,7 +54,7 @@ pub fn judge(observations: &Observations, verdict: &mut ClusterVerdict) {
     }
     let mut healthy = Vec::new();
     for process in running.iter().filter(|process| !process.contact.is_leaving) {
-        match cut_off(observations, process) {
+        match cut_off(observations, process, verdict) {
             Some(finding) => {
                 limit_tolerance(observations, process, verdict);
                 verdict.findings.push(finding);
@@ -137,7 +137,11 @@ fn down(process: &ProcessSighting, lost_listeners: &str) -> Finding {
 }
 
 /// A manager cannot send NOTIFYs through a dispatcher that is connected only to other managers.
-fn cut_off(observations: &Observations, dispatcher: &ProcessSighting) -> Option<Finding> {
+fn cut_off(
+    observations: &Observations,
+    dispatcher: &ProcessSighting,
+    verdict: &ClusterVerdict,
+) -> Option<Finding> {
     let is_connected = |process: &ProcessSighting| is_same(process, dispatcher) && process.is_running();
     let mut all = observations.serving_site().filter_map(sightings).flatten();
     // A dispatcher that has just started or stopped is not at all managers.
@@ -149,6 +153,8 @@ fn cut_off(observations: &Observations, dispatcher: &ProcessSighting) -> Option<
     let serving = observations
         .reports()
         .filter(|(member, report)| !member.is_standby && !report.is_new && !report.is_withdrawn);
+    // If the manager has a finding of its own, the dispatchers are not the cause.
+    let serving = serving.filter(|(member, _)| !verdict.is_missing(&member.name));
     let unreached =
         serving.filter(|(member, _)| sightings(member).is_some_and(|seen| !seen.iter().any(is_connected)));
     let managers = words::list(unreached.map(|(member, _)| member.name.as_str()));

@@ -489,6 +489,16 @@ fn no_manager_can_fail_while_a_dispatcher_reaches_only_one() {
 }
 
 #[test]
+fn a_dispatcher_is_not_named_for_a_manager_that_is_cut_off() {
+    let mut observed = cluster("abc", 0);
+    report(&mut observed, 2).cannot_reach = vec![1, 3];
+
+    dispatcher(&mut observed, 2).silent_for = LONG;
+
+    assert_eq!(found(&observed), ["manager_cut_off m2"]);
+}
+
+#[test]
 fn a_manager_without_links_in_both_directions_is_no_spare() {
     let with_broken = |zones, links: &[(usize, u64)]| {
         let mut observed = cluster(zones, 0);
