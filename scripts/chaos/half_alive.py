@@ -80,7 +80,9 @@ class Impairment:
 
 
 def slow(what: str, hold: Callable[..., Any], milliseconds: int, roles: Sequence[Role]) -> Impairment:
-    return Impairment(f"slow {what} {milliseconds} ms", partial(hold, seconds=milliseconds / 1000), roles, milliseconds > SLOW_MILLISECONDS)
+    # A slow CPU stops the process for this time again and again, so a message waits half as long on average.
+    delay = milliseconds / 2 if hold is slow_cpu else milliseconds
+    return Impairment(f"slow {what} {milliseconds} ms", partial(hold, seconds=milliseconds / 1000), roles, delay > SLOW_MILLISECONDS)
 
 
 ALL = tuple(Role)
