@@ -8,14 +8,21 @@ import subprocess
 from pathlib import Path
 from typing import Any
 
-NODE = "node"
+STORAGE_CLASS = {
+    "metadata": {"name": "local", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}},
+    "provisioner": "vedette.test/local",
+    "volumeBindingMode": "WaitForFirstConsumer",
+}
+# The scheduler writes this annotation to a claim when it has chosen the node of the claim's first pod.
+SELECTED_NODE = "volume.kubernetes.io/selected-node"
 
 
 class Addons:
-    def __init__(self, folder: Path, token: str, address: str) -> None:
+    def __init__(self, folder: Path, certificate: Path, token: str, address: str) -> None:
         self.folder, self.token = folder, token
-        trust = ssl.create_default_context(cafile=folder / "certificates" / "apiserver.crt")
+        trust = ssl.create_default_context(cafile=certificate)
         self.connection = http.client.HTTPSConnection(address, 6443, context=trust, timeout=30)
+        self.request("POST", "/apis/storage.k8s.io/v1/storageclasses", STORAGE_CLASS)
         self.hosts = folder / "hosts"
         self.hosts.touch()
         own = ["--conf-file=/dev/null", "--no-resolv", "--no-hosts", "--local=/#/", "--user=root", "--pid-file", "--log-facility=-"]
@@ -46,11 +53,12 @@ class Addons:
             self.dnsmasq.send_signal(signal.SIGHUP)
 
     def update_volumes(self) -> None:
-        """Gives each claim a file system of the requested size, and removes it after the claim."""
+        """Gives each claim a file system of the requested size on the node of its pod, and removes it after the claim."""
         volumes = {volume["metadata"]["name"]: volume for volume in self.request("GET", "/api/v1/persistentvolumes")["items"]}
         for claim in self.request("GET", "/api/v1/persistentvolumeclaims")["items"]:
-            if claim["status"]["phase"] == "Pending" and claim["metadata"]["uid"] not in volumes:
-                self.create_volume(claim)
+            node = claim["metadata"].get("annotations", {}).get(SELECTED_NODE)
+            if node and claim["status"]["phase"] == "Pending" and claim["metadata"]["uid"] not in volumes:
+                self.create_volume(claim, node)
         for name, volume in volumes.items():
             path = self.folder / "volumes" / name
             if volume["status"]["phase"] == "Released" and path.is_mount():
@@ -58,7 +66,7 @@ class Addons:
                 path.with_suffix(".ext4").unlink()
                 self.request("DELETE", f"/api/v1/persistentvolumes/{name}")
 
-    def create_volume(self, claim: Any) -> None:
+    def create_volume(self, claim: Any, node: str) -> None:
         name, size = claim["metadata"]["uid"], claim["spec"]["resources"]["requests"]["storage"]
         path = self.folder / "volumes" / name
         if not path.is_mount():
@@ -67,7 +75,7 @@ class Addons:
             subprocess.run(["truncate", "--size", size.replace("i", "iB"), file], check=True)
             subprocess.run(["mkfs.ext4", "-q", "-F", "-m0", "-Elazy_journal_init", file], check=True)
             subprocess.run(["mount", "-o", "loop,noinit_itable", file, path], check=True)
-        on_node = {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": [NODE]}]}
+        on_node = {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": [node]}]}
         spec = {
             "capacity": {"storage": size},
             "accessModes": claim["spec"]["accessModes"],

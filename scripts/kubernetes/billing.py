@@ -24,15 +24,11 @@ class Accounts(http.server.BaseHTTPRequestHandler):
 
 
 @contextlib.contextmanager
-def served(node: str) -> Iterator[str]:
-    """Serves during a block, on the address from which this machine reaches `node`. Returns the URL for `auth.http.url`."""
-    family = socket.AF_INET6 if ":" in node else socket.AF_INET
-    with socket.socket(family, socket.SOCK_DGRAM) as route:
-        route.connect((node, 9))
-        address = route.getsockname()[0]
+def served(address: str) -> Iterator[str]:
+    """Serves on a local address during a block. Returns the URL for `auth.http.url`."""
 
     class Server(http.server.ThreadingHTTPServer):
-        address_family = family
+        address_family = socket.AF_INET6 if ":" in address else socket.AF_INET
         request_queue_size = 256
 
     with Server((address, 0), Accounts) as server:

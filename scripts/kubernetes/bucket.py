@@ -1,4 +1,4 @@
-"""A bucket for the backups of run.py, in a MinIO server on the address of the node."""
+"""A bucket for the backups of run.py, in a MinIO server on this computer."""
 
 import contextlib
 import os

@@ -37,6 +37,13 @@ def host_port(host: str, port: int) -> str:
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 
+def local_address(peer: str) -> str:
+    """Returns the address of this computer from which `peer` is reached."""
+    with socket.socket(socket.AF_INET6 if ":" in peer else socket.AF_INET, socket.SOCK_DGRAM) as probe:
+        probe.connect((peer, 9))
+        return str(probe.getsockname()[0])
+
+
 def metrics(host: str, port: int) -> dict[str, float]:
     """Returns the samples of a process, by the name of the metric with its labels."""
     with contextlib.closing(http.client.HTTPConnection(host, port, timeout=30)) as connection:

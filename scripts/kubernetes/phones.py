@@ -25,7 +25,7 @@ import sys
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), ".."))
-from clients import credentials, host_port
+from clients import credentials, host_port, local_address
 from sip import TIMER_F, Datagrams, Dialog, Message, Transactions, publication
 
 SLOW = 0.3
@@ -186,13 +186,6 @@ class Watcher:
             reopened.cancel()
 
 
-def local_address(service):
-    """Returns the address of this host from which the service is reached."""
-    with socket.socket(socket.AF_INET6 if ":" in service[0] else socket.AF_INET, socket.SOCK_DGRAM) as probe:
-        probe.connect(service)
-        return probe.getsockname()[0]
-
-
 async def publish(publisher, pause):
     while True:
         await asyncio.sleep(random.uniform(0, 2 * pause))
@@ -233,7 +226,7 @@ async def main():
         network.wire = await Stream.open(network.receive, service)
         network.wire.reopened = network.go_on
     else:
-        network.wire = await Datagrams.open(network.receive, service, local_address(service))
+        network.wire = await Datagrams.open(network.receive, service, local_address(service[0]))
         network.wire.me = host_port(*network.wire.transport.get_extra_info("sockname")[:2])
     if asked.fill:
         return await fill(network, asked.fill)

@@ -2,14 +2,15 @@
 """Tests the chart on a cluster while phones publish continuously: run.py IMAGE [ROW...]
 
 Each row makes a change and prints one line with the effect on phones and its limit. IMAGE is REPOSITORY:TAG and must be available to the
-nodes. Must run where pods and Services can be reached, such as on the node of cluster.py. `run.py --list` lists the rows.
+nodes. Must run where pods and Services can be reached, such as in `cluster.py run`. `run.py --list` lists the rows.
 
 From the environment: KUBECTL and HELM, commands with their arguments; NAMESPACE, which is created and deleted [vedette-test]; KEEP=1 keeps it;
-OLD_CHART and OLD_IMAGE, those of the last release, without which the row from_release is skipped. The row s3 must run on the node, and
-needs minio, rclone and age-keygen.
+OLD_CHART and OLD_IMAGE, those of the last release, without which the row from_release is skipped. The row s3 needs minio, rclone and
+age-keygen. In s3 and billing_down the pods connect to this computer.
 The rows about nodes cordon and break nodes, so use a cluster for tests. They are skipped with fewer than three nodes. Two of them need
 NODE_CONTROL, a command for these arguments: `off NODE` cuts a node's power, `on NODE` starts it, and `run NODE COMMAND...` runs a command
-on it as root. They never break the first node by name, through which this machine may reach the Services.
+on it as root. `cluster.py run` sets it. These rows never break the first node by name, through which this computer may reach the Services.
+The last line names the rows that were skipped.
 Exit status: 0 all limits were kept, 1 a limit was exceeded, 2 the test could not run.
 """
 
@@ -29,7 +30,7 @@ from collections.abc import Iterator
 
 import billing
 import bucket
-from clients import Api, Requests, StoredData, accounts, host_port, metrics, metrics_status, register
+from clients import Api, Requests, StoredData, accounts, host_port, local_address, metrics, metrics_status, register
 
 CHART = pathlib.Path(__file__).resolve().parents[2] / "helm"
 PHONES = pathlib.Path(__file__).with_name("phones.py")
@@ -263,10 +264,19 @@ class Process:
 class Report:
     def __init__(self):
         self.is_good = True
+        self.skipped = []
 
     def line(self, row, is_good, text):
         self.is_good &= is_good
         print(f"{'ok' if is_good else 'NO':3} {row:34} {text}", flush=True)
+
+    def skip(self, row: str, reason: str) -> None:
+        self.skipped.append(row)
+        print(f"--  {row:34} skipped, because {reason}", flush=True)
+
+    def summary(self) -> str:
+        result = "All limits were kept" if self.is_good else "A limit was exceeded"
+        return f"{result}. Skipped rows: {', '.join(self.skipped) or 'none'}."
 
     def phones(self, row, all_figures, note="", replaced=False):
         """`replaced`: the dispatchers were replaced. Phones on UDP behind a Service then get no NOTIFY until they refresh."""
@@ -495,7 +505,7 @@ class Trial:
         """an encrypted backup in S3 makes a drill beside the cluster, and a new cluster after all disks are deleted"""
         identity = subprocess.run(["age-keygen"], capture_output=True, text=True, check=True).stdout
         recipient = re.findall(r"age1\w+", identity)[0]
-        with bucket.served(node_address()) as storage:
+        with bucket.served(local_address(node_address())) as storage:
             credentials = {"AWS_ACCESS_KEY_ID": storage.key_id, "AWS_SECRET_ACCESS_KEY": storage.key}
             set_secret("s3", credentials)
             target = {"backup__s3__bucket": f"{bucket.NAME}/nightly", "backup__s3__endpoint": storage.endpoint, "backup__s3__secret": "s3"}
@@ -709,7 +719,7 @@ class Trial:
     def billing_down(self) -> None:
         """billing fails, and auth.when_down is changed meanwhile: no pod restarts, and the cached answers stay"""
         adapters = "app.kubernetes.io/component=auth"
-        with billing.served(node_address()) as url:
+        with billing.served(local_address(node_address())) as url:
             values = {"config__auth__http__url": url, "config__auth__http__answer__password": "/password", "config__auth__cache_seconds": 2}
             self.begin_again(**values)
             time.sleep(REFRESH)
@@ -877,7 +887,7 @@ def main():
                 try:
                     getattr(trial, row)()
                 except Skipped as reason:
-                    print(f"    {row} is skipped, because {reason}", flush=True)
+                    trial.report.skip(row, str(reason))
                 except (Failed, OSError) as failure:
                     trial.report.line(row, False, str(failure))
     except Failed as failure:
@@ -888,6 +898,7 @@ def main():
             trial.phones.end()
         if not os.environ.get("KEEP"):
             subprocess.run([*shlex.split(os.environ.get("KUBECTL", "kubectl")), "delete", "namespace", NAMESPACE, "--wait=false"], capture_output=True)
+    print(trial.report.summary())
     return 0 if trial.report.is_good else 1
 
 
