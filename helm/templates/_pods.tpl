@@ -96,8 +96,8 @@ volumes:
 
 {{/*
 The pod template of a job. Takes a dict: root, role, args, and what only some jobs need: api (true for the address and the token of the
-API), image, serviceAccount, volumes and mounts. A job with several commands has `steps` in place of args, api, image and mounts.
-Each step is a dict for "vedette.step", and runs only if the steps before it have succeeded.
+API), image, serviceAccount, volumes, mounts and near (the name of a pod whose node and zone the job prefers). A job with several commands has
+`steps` in place of args, api, image and mounts. Each step is a dict for "vedette.step", and runs only if the steps before it have succeeded.
 */}}
 {{- define "vedette.job" -}}
 {{- include "vedette.template" (dict "root" .root "role" .role "own" (.root.Values.jobs | default dict) "spec" (include "vedette.jobSpec" .)) }}
@@ -112,6 +112,15 @@ Each step is a dict for "vedette.step", and runs only if the steps before it hav
 {{- end -}}
 restartPolicy: Never
 {{ include "vedette.everyPod" . }}
+{{- with .near }}
+{{- $pod := dict "matchLabels" (dict "statefulset.kubernetes.io/pod-name" .) | toJson }}
+affinity:
+  podAffinity:
+    preferredDuringSchedulingIgnoredDuringExecution:
+      {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
+      - {weight: 100, podAffinityTerm: {topologyKey: {{ . }}, labelSelector: {{ $pod }}}}
+      {{- end }}
+{{- end }}
 {{- with initial $containers }}
 initContainers: {{ toJson . }}
 {{- end }}

@@ -9,6 +9,8 @@
 {{- range .recipients }}{{ $args = concat $args (list "--recipient" .) }}{{ end }}
 {{- $env := include "vedette.apiVariables" (list $ "api-all") | fromYamlArray }}
 {{- $steps := list (dict "name" "ctl" "args" $args "env" $env "mounts" $storage.mounts) }}
+{{- /* The first backup decides the node or zone of a new volume, and a restore mounts that volume together with the disk of the first manager. */}}
+{{- $near := ternary (printf "%s-0" (include "vedette.name" (list $ "manager"))) "" (not $storage.remote) }}
 {{- with $storage.remote }}
 {{- $upload := list "copy" "/backup" . "--no-check-dest" }}
 {{- $steps = append $steps (include "vedette.s3Step" (list $ "upload" $upload) | fromYaml) }}
@@ -39,6 +41,6 @@ spec:
     spec:
       backoffLimit: 3
       template:
-        {{- include "vedette.job" (dict "root" $ "role" "backup" "steps" $steps "volumes" $storage.volumes) | nindent 8 }}
+        {{- include "vedette.job" (dict "root" $ "role" "backup" "steps" $steps "near" $near "volumes" $storage.volumes) | nindent 8 }}
 {{- end }}
 {{- end }}

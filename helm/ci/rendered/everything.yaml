@@ -316,6 +316,21 @@
 +        metadata:
 +          labels: {"app.kubernetes.io/component":"backup","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}
 +        spec:
++          affinity:
++            podAffinity:
++              preferredDuringSchedulingIgnoredDuringExecution:
++              - podAffinityTerm:
++                  labelSelector:
++                    matchLabels:
++                      statefulset.kubernetes.io/pod-name: vedette-manager-0
++                  topologyKey: kubernetes.io/hostname
++                weight: 100
++              - podAffinityTerm:
++                  labelSelector:
++                    matchLabels:
++                      statefulset.kubernetes.io/pod-name: vedette-manager-0
++                  topologyKey: topology.kubernetes.io/zone
++                weight: 100
 +          automountServiceAccountToken: false
 +          containers:
 +          - args:

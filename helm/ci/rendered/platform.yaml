@@ -248,6 +248,21 @@
 +            traffic.sidecar.istio.io/excludeInboundPorts: 5060,5061,8443,7000,7101,7201,7300
 +            traffic.sidecar.istio.io/excludeOutboundPorts: 5060,5061,7000,7101,7201,7300
 +        spec:
++          affinity:
++            podAffinity:
++              preferredDuringSchedulingIgnoredDuringExecution:
++              - podAffinityTerm:
++                  labelSelector:
++                    matchLabels:
++                      statefulset.kubernetes.io/pod-name: vedette-manager-0
++                  topologyKey: kubernetes.io/hostname
++                weight: 100
++              - podAffinityTerm:
++                  labelSelector:
++                    matchLabels:
++                      statefulset.kubernetes.io/pod-name: vedette-manager-0
++                  topologyKey: topology.kubernetes.io/zone
++                weight: 100
 +          automountServiceAccountToken: false
 +          containers:
 +          - args:
