@@ -83,6 +83,8 @@ spec:
     {{- $_ := set $env "VEDETTE_DISPATCHER__DRAIN_SECONDS" "0" }}
     {{- else }}
     {{- $_ := set $env "VEDETTE_DISPATCHER__ADVERTISE" (printf "%s:%v" $advertised $public.sip) }}
+    {{- /* kube-proxy moves a UDP flow only after three failed probes (6 s) and its own update. If the dispatcher exits before that, requests are lost. */}}
+    {{- if not (hasKey (.Values.config.dispatcher | default dict) "drain_seconds") }}{{ $_ := set $env "VEDETTE_DISPATCHER__DRAIN_SECONDS" "20" }}{{ end }}
     {{- end }}
     {{- with include "vedette.publicName" . }}{{ $_ := set $env "VEDETTE_DISPATCHER__PUBLIC_NAME" . }}{{ end }}
     {{- if $listeners }}{{ $_ := set $env "VEDETTE_DISPATCHER__LISTENERS" (printf "[%s]" (join "," $listeners)) }}{{ end }}

@@ -455,6 +455,8 @@ spec:
             configMapKeyRef:
               key: managers
               name: vedette-config
+        - name: VEDETTE_DISPATCHER__DRAIN_SECONDS
+          value: "20"
         - name: VEDETTE_DISPATCHER__INNER
           value: 0.0.0.0:7000
         - name: VEDETTE_DISPATCHER__LISTEN
@@ -938,6 +940,8 @@ spec:
           value: vedette-dispatcher.sip.svc:5060
         - name: VEDETTE_DISPATCHER__DIRECTORY
           value: vedette-manager-0.sip.svc:7201,vedette-manager-1.sip.svc:7201,vedette-manager-2.sip.svc:7201
+        - name: VEDETTE_DISPATCHER__DRAIN_SECONDS
+          value: "20"
         - name: VEDETTE_DISPATCHER__INNER
           value: 0.0.0.0:7000
         - name: VEDETTE_DISPATCHER__LISTEN

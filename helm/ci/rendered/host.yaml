@@ -241,6 +241,8 @@
 -            configMapKeyRef:
 -              key: managers
 -              name: vedette-config
+-        - name: VEDETTE_DISPATCHER__DRAIN_SECONDS
+-          value: "20"
 -        - name: VEDETTE_DISPATCHER__INNER
 -          value: 0.0.0.0:7000
 -        - name: VEDETTE_DISPATCHER__LISTEN
@@ -362,7 +364,7 @@
 -        - name: VEDETTE_DISPATCHER__ADVERTISE
 -          value: vedette-dispatcher.sip.svc:5060
 
-+        - name: VEDETTE_DISPATCHER__DRAIN_SECONDS
+-          value: "20"
 +          value: "0"
 
 +        - name: VEDETTE_HTTP__LISTEN
