@@ -238,6 +238,8 @@
 -          value: vedette-dispatcher.sip.svc:5060
 -        - name: VEDETTE_DISPATCHER__DIRECTORY
 -          value: vedette-manager-0.sip.svc:7201,vedette-manager-1.sip.svc:7201,vedette-manager-2.sip.svc:7201
+-        - name: VEDETTE_DISPATCHER__DRAIN_SECONDS
+-          value: "20"
 -        - name: VEDETTE_DISPATCHER__INNER
 -          value: 0.0.0.0:7000
 -        - name: VEDETTE_DISPATCHER__LISTEN
