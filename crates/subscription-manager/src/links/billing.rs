@@ -132,7 +132,7 @@ impl AuthLink {
             let authorisation = match link.authorisation(question, source, priority).await {
                 Ok(authorisation) => {
                     if link.is_silent.swap(false, Ordering::Relaxed) {
-                        info!("The auth-adapter answers again");
+                        info!("The auth-adapter decides again");
                     }
                     authorisation
                 }
@@ -143,7 +143,7 @@ impl AuthLink {
                     if !link.is_silent.load(Ordering::Relaxed) && SILENCES.admits(link.urls.clone()) {
                         link.is_silent.store(true, Ordering::Relaxed);
                         let adapters = &*link.urls;
-                        warn!(%error, adapters, "No answer from the auth-adapter: this manager refuses new requests with 503");
+                        warn!(%error, adapters, "No decision from the auth-adapter or billing: this manager refuses new requests with 503");
                     }
                     Authorisation::unavailable()
                 }
