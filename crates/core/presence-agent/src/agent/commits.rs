@@ -14,7 +14,8 @@ use crate::features::{moved_phones, name_migration};
 use crate::maintenance;
 use crate::mutants::{Mutant, broken};
 use crate::operations::writes;
-use crate::requests::responses::Refusal;
+use crate::requests::client_request::ClientRequest;
+use crate::requests::responses::{self, Refusal};
 use crate::shard::{CommandRefusal, Effect, Outcome};
 use crate::subscription_log::log_request;
 use crate::values::{LogEntry, Now, Ticket};
@@ -57,6 +58,12 @@ impl Agent {
                 (Some(Waiting::Api(call)), Outcome::Refused(_)) if precedes_snapshot => {
                     self.outbox.reply(call, ApiReply::Unknown)
                 }
+                // The same holds for a SIP request, which would get 503 here or in the new group of a split. Its next copy gets the answer.
+                (Some(Waiting::Commit { client, .. }), Outcome::Refused(refusal))
+                    if precedes_snapshot && responses::refusal_status(&refusal).0 == 503 =>
+                {
+                    self.leave_unanswered(&client, now)
+                }
                 (Some(waiting), outcome) => self.committed(waiting, outcome, position, now),
                 (None, _) => {}
             }
@@ -98,14 +105,7 @@ impl Agent {
             return self.handle_failed(ticket, now);
         }
         match self.outbox.pending.take(ticket) {
-            Some(Waiting::Commit { client, .. }) => {
-                log_request!(
-                    client,
-                    "Left a SUBSCRIBE unanswered, because its outcome in the log is unknown"
-                );
-                self.outbox.pending.note_lost(client.id.key, now.monotonic);
-                self.responder.transactions.abandon(&client.transaction);
-            }
+            Some(Waiting::Commit { client, .. }) => self.leave_unanswered(&client, now),
             Some(Waiting::Api(ticket)) => self.outbox.reply(ticket, ApiReply::Unknown),
             Some(Waiting::Upload(ticket, _)) => {
                 self.outbox.reply(ticket, ApiReply::Unavailable(Cause::NoLeader))
@@ -113,6 +113,13 @@ impl Agent {
             Some(own) => self.own_command_ended(own, None, now),
             None => {}
         }
+    }
+
+    /// Ends the transaction of a request that may be stored.
+    fn leave_unanswered(&mut self, client: &ClientRequest, now: Now) {
+        log_request!(client, "Left a SUBSCRIBE unanswered, because its outcome in the log is unknown");
+        self.outbox.pending.note_lost(client.id.key, now.monotonic);
+        self.responder.transactions.abandon(&client.transaction);
     }
 
     /// Passes the outcome of a command of this node to the client or the part that waits for it.

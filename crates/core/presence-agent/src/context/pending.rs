@@ -9,7 +9,7 @@ use presence::package::Package;
 use presence::position::Position;
 use presence::repeat::{IdempotencyKey, RequestId};
 use proto::v1::command::Kind;
-use sip::Instant;
+use sip::{Instant, Message, Name};
 
 use crate::api::{ApiTicket, BoardReader, LogIn, ProgramCredentials, SetSource};
 use crate::auth::{AuthorisationPriority, AuthorisationRequest};
@@ -187,13 +187,13 @@ impl Pending {
         }
     }
 
-    pub fn add(&mut self, waiting: Waiting) -> Ticket {
+    pub fn add(&mut self, mut waiting: Waiting) -> Ticket {
         let ticket = Ticket(self.next);
         self.next += 1;
         if let Some(count) = self.count_of(&waiting) {
             *count += 1;
         }
-        self.copies.extend(waiting.idempotency_key().map(|repeat| (repeat, ticket)));
+        self.copies.extend(waiting.client_mut().map(|client| (client.id.key, ticket)));
         self.waiting.insert(ticket, waiting);
         ticket
     }
@@ -203,12 +203,12 @@ impl Pending {
     }
 
     pub fn take(&mut self, ticket: Ticket) -> Option<Waiting> {
-        let waiting = self.waiting.remove(&ticket)?;
+        let mut waiting = self.waiting.remove(&ticket)?;
         if let Some(count) = self.count_of(&waiting) {
             *count -= 1;
         }
-        if let Some(repeat) = waiting.idempotency_key() {
-            self.copies.remove(&(repeat, ticket));
+        if let Some(client) = waiting.client_mut() {
+            self.copies.remove(&(client.id.key, ticket));
         }
         Some(waiting)
     }
@@ -225,6 +225,18 @@ impl Pending {
     /// Returns whether a copy of this request is proposed.
     pub fn is_proposed(&self, repeat: IdempotencyKey) -> bool {
         self.copies_of(repeat).any(|ticket| matches!(self.waiting.get(&ticket), Some(Waiting::Commit { .. })))
+    }
+
+    /// Counts a retransmission at the waiting copy with the same transaction.
+    pub fn note_repeat(&mut self, key: IdempotencyKey, repeat: &Message) {
+        for (_, ticket) in self.copies.range((key, Ticket(0))..=(key, Ticket(u64::MAX))) {
+            if let Some(client) = self.waiting.get_mut(ticket).and_then(Waiting::client_mut)
+                && client.request.header(Name::Via) == repeat.header(Name::Via)
+            {
+                client.repeats = client.repeats.saturating_add(1);
+                return;
+            }
+        }
     }
 
     /// Notes that the command of this request may or may not be committed, or that only the first of its commands is.
@@ -312,8 +324,8 @@ impl AuthorisationPurpose {
 }
 
 impl Waiting {
-    /// Returns the key of the client request that waits.
-    fn idempotency_key(&self) -> Option<IdempotencyKey> {
+    /// Returns the client request that waits.
+    fn client_mut(&mut self) -> Option<&mut ClientRequest> {
         match self {
             Waiting::Authorisation {
                 purpose:
@@ -321,7 +333,7 @@ impl Waiting {
                 ..
             }
             | Waiting::Vouches { client, .. }
-            | Waiting::Commit { client, .. } => Some(client.id.key),
+            | Waiting::Commit { client, .. } => Some(client),
             _ => None,
         }
     }
@@ -329,7 +341,7 @@ impl Waiting {
 
 #[cfg(test)]
 mod tests {
-    use sip::{Message, MessageLimits};
+    use sip::MessageLimits;
 
     use super::*;
     use crate::requests::register::RegisterRequest;

@@ -24,6 +24,8 @@ pub(crate) struct ClientRequest {
     pub reliable: bool,
     /// The presentity, if the request names it by another address and another group has passed the request on.
     pub main_address: Option<PresentityKey>,
+    /// The retransmissions that the transaction has absorbed.
+    pub repeats: u8,
 }
 
 impl ClientRequest {
@@ -60,6 +62,6 @@ impl ClientRequest {
         let source = String::new();
         let reliable = false;
         let main_address = None;
-        ClientRequest { link, transaction, request, id, sender, source, reliable, main_address }
+        ClientRequest { link, transaction, request, id, sender, source, reliable, main_address, repeats: 0 }
     }
 }

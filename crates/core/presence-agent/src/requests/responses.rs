@@ -156,7 +156,7 @@ impl Refusal {
     }
 }
 
-fn refusal_status(refusal: &CommandRefusal) -> (u16, Option<&'static str>) {
+pub(crate) fn refusal_status(refusal: &CommandRefusal) -> (u16, Option<&'static str>) {
     match refusal {
         CommandRefusal::TagUnmatched(_) => (412, None),
         CommandRefusal::UnknownSubscription => (481, Some("Subscription Does Not Exist")),

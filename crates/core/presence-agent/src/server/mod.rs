@@ -105,13 +105,22 @@ impl Server<'_> {
                 let reliable = is_reliable(&phone);
                 let sender = sender(checked.from.uri, checked.to.uri);
                 cx.outbox.trace_step(key, TraceStep::Received(request.method().as_str()));
-                let client =
-                    ClientRequest { link, transaction, request, id, sender, source, reliable, main_address };
+                let client = ClientRequest {
+                    link,
+                    transaction,
+                    request,
+                    id,
+                    sender,
+                    source,
+                    reliable,
+                    main_address,
+                    repeats: 0,
+                };
                 self.start_request(cx, client, &checked);
             }
             Received::Repeat(Some(bytes)) => cx.outbox.push(AgentOutput::Respond { link, bytes }),
-            // The first copy still waits for billing or the log, and its response serves for both.
-            Received::Repeat(None) => {}
+            // The first copy still waits for billing or the log. Its response serves for both, unless that is a 503.
+            Received::Repeat(None) => cx.outbox.pending.note_repeat(key, &request),
             // A 503 says that nothing was stored, so send none while another copy of the request may still be committed.
             Received::Full if cx.outbox.pending.has_copy(key, cx.now.monotonic) => {}
             Received::Full => {

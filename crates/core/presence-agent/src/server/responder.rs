@@ -168,10 +168,19 @@ fn note_bound(cx: &mut Context<'_>, refusal: &Refusal) {
 
 /// Returns `None` instead of a 503 while another copy of the request may still be committed. The response to that
 /// copy serves for both; if its command was lost, the next repeat gets one.
-fn refusal_response(cx: &Context<'_>, client: &ClientRequest, refusal: &Refusal) -> Option<Bytes> {
-    if *refusal == Refusal::Unavailable && cx.outbox.pending.has_copy(client.id.key, cx.now.monotonic) {
+///
+/// Sends a 503 for each absorbed retransmission too, because a dispatcher refuses a request only after a 503 for each of its copies.
+fn refusal_response(cx: &mut Context<'_>, client: &ClientRequest, refusal: &Refusal) -> Option<Bytes> {
+    let (status, _) = refusal.status();
+    if status == 503 && cx.outbox.pending.has_copy(client.id.key, cx.now.monotonic) {
         return None;
     }
-    log_request!(client, status = refusal.status().0, cause = refusal.cause(), "Refused a SUBSCRIBE");
-    Some(responses::refused(&client.request, &cx.keys.tags.response_tag(client.id.key), refusal))
+    log_request!(client, status, cause = refusal.cause(), "Refused a SUBSCRIBE");
+    let bytes = responses::refused(&client.request, &cx.keys.tags.response_tag(client.id.key), refusal);
+    if status == 503 {
+        for _ in 0..client.repeats {
+            cx.outbox.push(AgentOutput::Respond { link: client.link, bytes: bytes.clone() });
+        }
+    }
+    Some(bytes)
 }

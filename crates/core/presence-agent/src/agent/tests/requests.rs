@@ -1,13 +1,17 @@
+use bytes::Bytes;
 use document_kinds::DocumentKind;
+use placement::{GroupId, Slot};
 use proto::v1;
 use proto::v1::command::Kind;
 use sip::{FlowToken, Message, MessageLimits, Secret, Transport};
 
-use crate::agent::testing::{Manager, config, now};
+use crate::agent::testing::{Manager, config, now, started};
 use crate::config::AgentConfig;
 use crate::context::pending::Waiting;
+use crate::exchange::ToRouter;
 use crate::shard::Ended;
-use crate::values::LinkId;
+use crate::values::{LinkId, LogEntry, Ticket};
+use crate::{Agent, AgentOutput};
 
 const OLD: &str = "the old secret";
 const NEW: &str = "the new secret";
@@ -42,6 +46,34 @@ fn a_phone_is_asked_to_subscribe_again_if_the_replica_had_not_applied_its_list()
         assert_eq!(manager.header("Require"), required);
         assert_eq!(manager.agent.shard.subscription_of(tag).unwrap().ended, ended);
     }
+}
+
+#[test]
+fn each_copy_of_a_request_gets_its_own_503() {
+    let mut agent = started(true);
+    let (ticket, _) = propose_subscribe(&mut agent);
+    agent.handle_request(LinkId(1), subscribe(), now());
+    assert!(statuses(&mut agent).is_empty());
+
+    agent.handle_failed(ticket, now());
+
+    assert_eq!(statuses(&mut agent), [503, 503]);
+}
+
+#[test]
+fn a_request_that_a_skipped_entry_may_have_stored_is_not_passed_to_the_new_group_of_a_split() {
+    let mut agent = started(true);
+    let (ticket, command) = propose_subscribe(&mut agent);
+    agent.restore(agent.snapshot().chunks().collect(), 5, now());
+    agent.shard.forget_slots([(Slot::of_text("bob@lab.test"), GroupId(2))]);
+    agent.status.split_at = Some(now().monotonic);
+
+    agent.handle_entry(LogEntry { commands: vec![(Some(ticket), command)], ..LogEntry::new(6, 6) }, now());
+
+    let mut outputs = std::iter::from_fn(|| agent.poll_output());
+    assert!(!outputs.any(|output| {
+        matches!(output, AgentOutput::Respond { .. } | AgentOutput::Route(ToRouter::Request(..)))
+    }));
 }
 
 #[test]
@@ -133,4 +165,41 @@ fn another_copy_of_a_request_answered_503_is_answered_503_whatever_transport_the
             assert!(manager.response.starts_with("SIP/2.0 503"), "{transport}: {}", manager.response);
         }
     }
+}
+
+fn subscribe() -> Message {
+    let text = "SUBSCRIBE sip:bob@lab.test SIP/2.0\r\nVia: SIP/2.0/TCP 10.0.0.1:7000;branch=z9hG4bKd\r\n\
+        From: <sip:bob@lab.test>;tag=b\r\nTo: <sip:bob@lab.test>\r\nCall-ID: c\r\nCSeq: 1 SUBSCRIBE\r\n\
+        Contact: <sip:bob@192.0.2.7>\r\nEvent: presence\r\nContent-Length: 0\r\n\r\n";
+    Message::parse(text.into(), &MessageLimits::default()).unwrap()
+}
+
+/// Returns the command of [`subscribe`], which then waits for the log.
+fn propose_subscribe(agent: &mut Agent) -> (Ticket, Bytes) {
+    agent.handle_request(LinkId(1), subscribe(), now());
+    loop {
+        match agent.poll_output().expect("the request is proposed") {
+            AgentOutput::Authorise { ticket, .. } => {
+                agent.handle_authorisation(ticket, crate::auth::Authorisation::allowed(), now())
+            }
+            AgentOutput::Propose { ticket, command }
+                if agent.outbox.pending.get(ticket).is_some_and(is_commit) =>
+            {
+                return (ticket, command);
+            }
+            _ => {}
+        }
+    }
+}
+
+fn is_commit(waiting: &Waiting) -> bool {
+    matches!(waiting, Waiting::Commit { .. })
+}
+
+fn statuses(agent: &mut Agent) -> Vec<u16> {
+    let status = |output| match output {
+        AgentOutput::Respond { bytes, .. } => Message::parse(bytes, &MessageLimits::default()).ok()?.status(),
+        _ => None,
+    };
+    std::iter::from_fn(|| agent.poll_output()).filter_map(status).collect()
 }
