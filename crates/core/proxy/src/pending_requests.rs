@@ -1,14 +1,14 @@
 //! The requests that wait for a response of a manager: which manager has each, when to try another, and when to give up.
 //!
-//! A manager that answered 503, or whose queue was full, has not processed the request. After a time-out or a lost connection that
-//! is unknown. So the sender gets 503 only if every manager refused; otherwise the request is retried, with growing pauses, until
-//! its sender has given up. Retries are harmless, because managers repeat their first response.
+//! A 503 says that nothing was stored. So **the sender gets 503 only if each copy that went to a manager has come back with 503, and
+//! after that no copy goes to a manager.** A manager's 503 counts for one copy only: during a split, a move or an overload, two copies take
+//! different ways even within one manager. Any other request is retried, with growing pauses, until its sender has given up. Retries are
+//! harmless, because managers repeat their first response.
 //!
 //! If a manager refuses and still answers pings with 200, it is overloaded, and the sender soon gets 503. If no manager serves, as
 //! while the last one is replaced, a request waits for the first that does; after [`ProxyTimings::max_wait_for_manager`] the sender gets 503.
 //!
-//! The keys of answered requests are kept while their senders may retransmit them ([`answered`]): a retransmission that crossed the
-//! response is never answered 503. One that crossed a 503 gets 503 again: its sender assumes that nothing was stored.
+//! The rule outlasts the pending request: its key is kept while its sender may retransmit it ([`answered`]).
 //!
 //! Pure. After each call that changes something, the caller performs the outputs of [`PendingRequests::poll_output`] until there
 //! are none; it calls [`PendingRequests::handle_timeout`] at the time that [`PendingRequests::poll_timeout`] returns.
@@ -32,9 +32,6 @@ use answered::Answered;
 use pending_request::PendingRequest;
 pub use pending_request::Relayed;
 
-/// For so long after a 503 a retransmission may have crossed it. A later retransmission shows that the 503 was lost.
-const CROSSING: Duration = Duration::from_secs(2);
-
 /// The requests that wait for a manager, each with its timer.
 pub struct PendingRequests {
     limits: ProxyLimits,
@@ -42,10 +39,10 @@ pub struct PendingRequests {
     widest_window: (usize, usize),
     timings: ProxyTimings,
     entries: BTreeMap<Key, PendingRequest>,
-    /// The requests that got a final response. A retransmission of such a request never gets 503.
+    /// The requests that got another final response than 503, or none. A retransmission of such a request never gets 503.
     answered: Answered,
-    /// The requests that got 503 within [`CROSSING`].
-    just_refused: Answered,
+    /// The requests that got 503. A retransmission of such a request gets 503 again (RFC 3261 section 17.2.2).
+    refused: Answered,
     bytes: usize,
     admitted: u64,
     timers: BTreeSet<(Instant, Key)>,
@@ -74,7 +71,7 @@ pub enum RequestPriority {
     New,
 }
 
-/// There is no room for the request; answer 503.
+/// There is no room for the request; see [`PendingRequests::try_refuse`].
 #[derive(Debug, PartialEq, thiserror::Error)]
 #[error("too many requests are pending")]
 pub struct TooManyRequests;
@@ -91,7 +88,7 @@ impl PendingRequests {
             timings: ProxyTimings { manager_timeout, pause, ..*timings },
             entries: BTreeMap::new(),
             answered: Answered::new(limits.answered, timings.give_up),
-            just_refused: Answered::new(limits.answered, CROSSING),
+            refused: Answered::new(limits.answered, timings.give_up),
             bytes: 0,
             admitted: 0,
             timers: BTreeSet::new(),
@@ -137,9 +134,18 @@ impl PendingRequests {
         self.entries.contains_key(&key)
     }
 
-    /// Returns whether the request got 503 so recently that a retransmission may have crossed that response.
-    pub fn was_just_refused(&mut self, key: Key, now: Instant) -> bool {
-        self.just_refused.holds(key, now)
+    /// Returns whether the request got 503. It must then not be admitted.
+    pub fn was_refused(&mut self, key: Key, now: Instant) -> bool {
+        self.refused.holds(key, now)
+    }
+
+    /// Records the 503 for a request that is not admitted. Returns false if an earlier copy may be stored; the sender then gets no response.
+    pub fn try_refuse(&mut self, key: Key, now: Instant) -> bool {
+        if self.holds(key) || self.answered.holds(key, now) {
+            return false;
+        }
+        self.refused.add(key, now);
+        true
     }
 
     /// Keeps a pending request as its phone sent it, because a manager may send it onward.
@@ -176,11 +182,10 @@ impl PendingRequests {
 
     /// Returns how many keys of answered requests were removed early since the last call.
     pub fn take_evictions(&mut self) -> u64 {
-        self.answered.take_evictions()
+        self.answered.take_evictions() + self.refused.take_evictions()
     }
 
-    /// Returns whether the request was last sent with this branch. A 503 with an older one does not count: the manager may still
-    /// process a newer copy.
+    /// Returns whether the request was last sent with this branch.
     pub fn is_latest(&self, key: Key, branch: &str) -> bool {
         self.entries.get(&key).is_some_and(|entry| entry.has_branch(branch))
     }
@@ -192,6 +197,15 @@ impl PendingRequests {
         // The late 503 of an earlier manager must not move the request away from the manager that has it. But if the request only waits,
         // and this was the last copy without a response, then it is known to be unprocessed and need not wait out its pause.
         if had_request || (entry.is_waiting() && entry.is_refused()) {
+            self.advance(key, healths, now);
+        }
+    }
+
+    /// Records a 503 to an older branch. The request stays with its manager, which may still process the newer copy.
+    pub fn refused_earlier(&mut self, key: Key, healths: &ManagerHealths, now: Instant) {
+        let Some(entry) = self.entries.get_mut(&key) else { return };
+        entry.close_copy();
+        if entry.is_waiting() && entry.is_refused() {
             self.advance(key, healths, now);
         }
     }
@@ -231,6 +245,7 @@ impl PendingRequests {
                 _ => {
                     self.timers.remove(&(due, key));
                     if let Some(PendingRequest { request, .. }) = self.remove(key) {
+                        self.answered.add(key, now);
                         self.outputs.push_back(RequestAction::GaveUp { request });
                     }
                 }
@@ -315,7 +330,7 @@ impl PendingRequests {
     }
 
     fn refuse(&mut self, key: Key, now: Instant) {
-        self.just_refused.add(key, now);
+        self.refused.add(key, now);
         if let Some(entry) = self.remove(key) {
             debug_assert!(entry.is_refused(), "a 503 means that no manager has processed the request");
             self.outputs.push_back(RequestAction::Refuse { request: entry.request });

@@ -331,12 +331,14 @@ impl Proxy {
         network: &mut dyn Network,
     ) {
         let branch = response.values(Name::Via).next().and_then(|via| self.presence.local.inner_branch(via));
-        // Ignore the 503 for an older copy. The manager may still process the newer copy, and the phone would get 503 for a stored request.
-        if branch.is_some_and(|branch| self.presence.pending.is_latest(key, branch)) {
-            self.change_pending(now, network, |pending, managers| {
+        let is_latest = branch.is_some_and(|branch| self.presence.pending.is_latest(key, branch));
+        self.change_pending(now, network, |pending, managers| {
+            if is_latest {
                 pending.refused(key, manager, managers, now)
-            });
-        }
+            } else {
+                pending.refused_earlier(key, managers, now)
+            }
+        });
     }
 
     /// Sends waiting requests to managers that have begun to serve.

@@ -32,8 +32,7 @@ impl PbxSide {
         {
             cx.network.note(ProxyEvent::Dropped(DropReason::NoUpstream));
         } else {
-            cx.presence.failures.record(request, &cx.presence.local, cx.now);
-            cx.refuse(request, from, cx.presence.unavailable());
+            cx.presence.refuse_unadmitted(request, from, cx.now, cx.network);
         }
         true
     }

@@ -33,9 +33,10 @@ pub(super) struct PendingRequest {
     silent_before: Positions,
     /// Managers that refused the present transaction.
     refused: Positions,
-    /// A copy may have been processed: its connection broke, or the request was answered before. Refusals of other copies then do
-    /// not allow a 503.
-    may_be_processed: bool,
+    /// The copies that were sent and have not come back unprocessed. A copy whose connection broke stays open.
+    open_copies: u32,
+    /// The request was pending before, so a copy from that time may be stored.
+    was_answered: bool,
     rounds: u32,
     /// Since when all available managers have refused it.
     refused_since: Option<Instant>,
@@ -75,7 +76,8 @@ impl PendingRequest {
             silent: Positions::default(),
             silent_before: Positions::default(),
             refused: Positions::default(),
-            may_be_processed: answered,
+            open_copies: 0,
+            was_answered: answered,
             rounds: 0,
             refused_since: None,
         }
@@ -123,12 +125,13 @@ impl PendingRequest {
         wait
     }
 
-    /// Ends a round early. Returns the pause before the next round, which grows with the age; `None` from `max_age` on.
+    /// Ends a round early, after a response which says that its copy is not stored. Returns the pause before the next round, which grows with the age; `None` from `max_age` on.
     pub fn postpone(&mut self, max_age: Duration, now: Instant) -> Option<Duration> {
         let age = now - self.arrived_at;
         if age >= max_age {
             return None;
         }
+        self.close_copy();
         self.at = None;
         self.tried = Positions::default();
         Some(age.clamp(max_age / 20, max_age / 4).min(max_age - age))
@@ -175,8 +178,15 @@ impl PendingRequest {
         self.request.split(|byte| b"=;\r".contains(byte)).any(|part| part == branch.as_bytes())
     }
 
+    /// Records that one copy is certainly not stored.
+    pub fn close_copy(&mut self) {
+        // A response may belong to a copy from before `was_answered`, which was not counted.
+        self.open_copies = self.open_copies.saturating_sub(1);
+    }
+
     /// Records a 503. Returns whether this manager had the request.
     pub fn record_refusal(&mut self, manager: ManagerId) -> bool {
+        self.close_copy();
         let Some(position) = self.position(manager) else { return false };
         self.silent.remove(position);
         self.refused.insert(position);
@@ -185,6 +195,7 @@ impl PendingRequest {
 
     /// Records that the last copy was not sent. Returns whether it was for this manager.
     pub fn undo_send(&mut self, manager: ManagerId) -> bool {
+        self.close_copy();
         self.silent = self.silent_before;
         self.at.is_some() && self.at == self.position(manager)
     }
@@ -193,7 +204,6 @@ impl PendingRequest {
     pub fn record_lost_connection(&mut self, manager: ManagerId) -> bool {
         let Some(position) = self.position(manager) else { return false };
         let had_copy = self.silent.remove(position);
-        self.may_be_processed |= had_copy;
         had_copy && self.at == Some(position)
     }
 
@@ -210,9 +220,9 @@ impl PendingRequest {
         self.at.is_none()
     }
 
-    /// Whether every manager that got a copy has refused it.
+    /// Returns whether every copy was refused.
     pub fn is_refused(&self) -> bool {
-        !self.silent.any() && !self.may_be_processed
+        self.open_copies == 0 && !self.was_answered
     }
 
     fn was_refused_by_live_manager(&self, healths: &ManagerHealths) -> bool {
@@ -244,6 +254,7 @@ impl PendingRequest {
         self.at = Some(position);
         self.refused_since = None;
         self.tried.insert(position);
+        self.open_copies += 1;
         self.silent_before = self.silent;
         self.silent.insert(position);
         (self.order[position], self.request.clone())

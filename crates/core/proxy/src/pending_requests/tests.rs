@@ -100,6 +100,19 @@ fn while_one_manager_has_not_responded_the_sender_gets_no_503() {
 }
 
 #[test]
+fn a_503_to_an_older_branch_counts_for_its_copy_but_does_not_move_the_request() {
+    let mut pending = admitted(&all(Live));
+    admit(&mut pending, KEY, &all(Live), START);
+    sent(&mut pending);
+
+    pending.refused_earlier(KEY, &all(Live), START);
+    assert_eq!(pending.poll_output(), None);
+    pending.refused(KEY, ManagerId(3), &all(Down), START + 3 * SECOND);
+
+    assert_eq!(pending.poll_output(), Some(RequestAction::Refuse { request: request() }));
+}
+
+#[test]
 fn a_retransmission_that_crossed_its_response_never_gets_503() {
     let mut pending = admitted(&all(Live));
     pending.answered(KEY, START);
@@ -117,14 +130,14 @@ fn a_retransmission_that_crossed_its_response_never_gets_503() {
 }
 
 #[test]
-fn a_refusal_is_remembered_while_a_retransmission_may_cross_it() {
+fn a_refusal_is_remembered_while_the_sender_may_retransmit() {
     let (mut pending, refused_at) = (admitted(&all(Down)), START + 3 * SECOND);
-    assert!(!pending.was_just_refused(KEY, START));
+    assert!(!pending.was_refused(KEY, START));
 
     pending.handle_timeout(&all(Down), refused_at);
 
     assert_eq!(
-        [HALF, CROSSING].map(|later| pending.was_just_refused(KEY, refused_at + later)),
+        [31 * SECOND, 32 * SECOND].map(|later| pending.was_refused(KEY, refused_at + later)),
         [true, false]
     );
 }

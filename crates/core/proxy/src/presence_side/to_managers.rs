@@ -35,8 +35,8 @@ impl PresenceSide {
                 // closed soon.
                 return network.note(ProxyEvent::Dropped(DropReason::Draining));
             }
-            if self.pending.was_just_refused(key, now) {
-                // This retransmission has crossed the 503. The phone assumes that nothing was stored, so no manager may get the request.
+            if self.pending.was_refused(key, now) {
+                // This retransmission may have crossed the 503. The phone then assumes that nothing was stored, so no manager may get the request.
                 return self.refuse(request, from, self.unavailable(), network);
             }
             if self.restart.may_be_stored(request, from.transport, now) {
@@ -59,9 +59,23 @@ impl PresenceSide {
         }
         if admitted.is_err() {
             full(network, Queue::PendingRequests, 1);
-            self.failures.record(request, &self.local, now);
-            self.refuse(request, from, self.unavailable(), network);
+            self.refuse_unadmitted(request, from, now, network);
             network.note(ProxyEvent::Completed(from));
+        }
+    }
+
+    /// Answers 503 to a request that goes to no manager, unless an earlier copy of it may be stored.
+    pub fn refuse_unadmitted(
+        &mut self,
+        request: &Message,
+        from: &Flow,
+        now: Instant,
+        network: &mut dyn Network,
+    ) {
+        self.failures.record(request, &self.local, now);
+        let key = request.checked().ok().map(|checked| InnerBranch::of(request, &checked, from).key);
+        if key.is_none_or(|key| self.pending.try_refuse(key, now)) {
+            self.refuse(request, from, self.unavailable(), network);
         }
     }
 

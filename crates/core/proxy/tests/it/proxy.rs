@@ -66,7 +66,8 @@ fn the_managers_get_no_register_before_the_added_upstreams_are_known() {
     assert_eq!((parse(&sent.responses[0]).status(), sent.to_managers.len()), (Some(503), 0));
 
     proxy.set_awaits_upstreams(false);
-    proxy.handle_phone_message(&register, &phone(), at(0), &mut sent);
+    let next = SUBSCRIBE.replace("SUBSCRIBE", "REGISTER").replace("bKphone", "bKnext");
+    proxy.handle_phone_message(&parse(next), &phone(), at(0), &mut sent);
     assert_eq!(sent.to_managers.len(), 1);
 }
 
@@ -139,11 +140,79 @@ fn a_phone_no_longer_waits_for_a_request_that_was_given_up() {
     proxy.handle_phone_message(&parse(SUBSCRIBE), &phone(), at(0), &mut sent);
     assert_eq!(sent.waiting, [phone().remote]);
 
-    while let Some(due) = proxy.poll_timeout() {
-        proxy.handle_timeout(due, &mut sent);
-    }
+    time_out(&mut proxy, &mut sent);
 
     assert!(sent.responses.is_empty() && sent.waiting.is_empty());
+}
+
+#[test]
+fn the_phone_gets_503_only_if_each_copy_of_its_request_got_503() {
+    let statuses_after = |refusals: usize| {
+        let (mut proxy, mut sent) = serving_proxy();
+        proxy.handle_phone_message(&parse(SUBSCRIBE), &phone(), Instant(0), &mut sent);
+        proxy.handle_phone_message(&parse(SUBSCRIBE), &phone(), Instant(500), &mut sent);
+        for copy in 0..refusals {
+            answer(&mut proxy, &mut sent, copy, 503, Instant(510));
+        }
+        time_out(&mut proxy, &mut sent);
+        sent.statuses()
+    };
+
+    assert_eq!([1, 2].map(statuses_after), [vec![], vec![503]]);
+}
+
+#[test]
+fn a_full_dispatcher_does_not_refuse_the_retransmission_of_an_answered_request() {
+    let (mut proxy, mut sent) = serving_proxy();
+    proxy.handle_phone_message(&parse(SUBSCRIBE), &phone(), at(0), &mut sent);
+    answer(&mut proxy, &mut sent, 0, 200, at(0));
+    fill(&mut proxy, &mut sent);
+
+    proxy.handle_phone_message(&parse(SUBSCRIBE), &phone(), at(0), &mut sent);
+
+    assert_eq!(sent.statuses(), [200]);
+}
+
+#[test]
+fn a_late_copy_of_a_request_that_was_given_up_gets_no_503() {
+    let (mut proxy, mut sent) = serving_proxy();
+    proxy.handle_phone_message(&parse(SUBSCRIBE), &phone(), at(0), &mut sent);
+    time_out(&mut proxy, &mut sent);
+    proxy.manager_disconnected(ManagerId(1), at(32), &mut sent);
+
+    proxy.handle_phone_message(&parse(SUBSCRIBE), &phone(), at(33), &mut sent);
+    time_out(&mut proxy, &mut sent);
+
+    assert!(sent.responses.is_empty());
+}
+
+#[test]
+fn after_the_503_of_a_full_dispatcher_no_manager_gets_a_copy() {
+    let (mut proxy, mut sent) = serving_proxy();
+    fill(&mut proxy, &mut sent);
+    proxy.handle_phone_message(&parse(SUBSCRIBE), &phone(), at(0), &mut sent);
+    answer(&mut proxy, &mut sent, 0, 200, at(0));
+
+    assert_is_refused_again(&mut proxy, at(1));
+}
+
+#[test]
+fn after_the_503_of_a_starting_dispatcher_no_manager_gets_a_copy() {
+    let (mut proxy, mut sent) = serving_proxy();
+    proxy.set_awaits_upstreams(true);
+    proxy.handle_phone_message(&parse(SUBSCRIBE), &phone(), at(0), &mut sent);
+    proxy.set_awaits_upstreams(false);
+
+    assert_is_refused_again(&mut proxy, at(1));
+}
+
+#[test]
+fn after_a_503_no_manager_gets_a_copy_that_has_waited_for_seconds() {
+    let (mut proxy, mut sent) = (proxy(), Sent::default());
+    proxy.handle_phone_message(&parse(SUBSCRIBE), &phone(), at(0), &mut sent);
+    time_out(&mut proxy, &mut sent);
+
+    assert_is_refused_again(&mut proxy, at(30));
 }
 
 #[test]
@@ -543,6 +612,50 @@ fn proxy_with_server() -> (Proxy, Sent, Flow) {
     proxy.set_servers(ServerList::new(vec![Service { transport: Transport::Udp, servers }]));
     proxy.manager_answered(ManagerId(1), Pong::Serves, at(0), &mut sent);
     (proxy, sent, Flow { remote: address(SERVER), ..phone() })
+}
+
+impl Sent {
+    fn statuses(&self) -> Vec<u16> {
+        self.responses.iter().filter_map(|response| parse(response).status()).collect()
+    }
+}
+
+/// Asserts that a retransmission of [`SUBSCRIBE`] gets 503, although a manager serves.
+#[track_caller]
+fn assert_is_refused_again(proxy: &mut Proxy, now: Instant) {
+    let mut sent = Sent::default();
+    proxy.manager_answered(ManagerId(1), Pong::Serves, now, &mut sent);
+
+    proxy.handle_phone_message(&parse(SUBSCRIBE), &phone(), now, &mut sent);
+
+    assert_eq!((sent.statuses(), sent.to_managers.len()), (vec![503], 0));
+}
+
+/// Sends as many other requests as may be pending.
+fn fill(proxy: &mut Proxy, sent: &mut Sent) {
+    for number in 0..9 {
+        let other = SUBSCRIBE.replace("bKphone", &format!("bKother{number}"));
+        proxy.handle_phone_message(&parse(other), &phone(), at(0), sent);
+    }
+}
+
+/// Lets the manager answer the request at this position in `sent`.
+fn answer(proxy: &mut Proxy, sent: &mut Sent, position: usize, status: u16, now: Instant) {
+    let response = ResponseWriter::new(&parse(&sent.to_managers[position]), status).to_tag("b").finish();
+    proxy.handle_manager_response(&parse(response), Some(ManagerId(1)), now, sent);
+}
+
+/// Lets time pass until no request is pending.
+fn time_out(proxy: &mut Proxy, sent: &mut Sent) {
+    while let Some(due) = proxy.poll_timeout() {
+        proxy.handle_timeout(due, sent);
+    }
+}
+
+fn serving_proxy() -> (Proxy, Sent) {
+    let (mut proxy, mut sent) = (proxy(), Sent::default());
+    proxy.manager_answered(ManagerId(1), Pong::Serves, at(0), &mut sent);
+    (proxy, sent)
 }
 
 fn proxy() -> Proxy {
