@@ -71,6 +71,8 @@ pub enum Mutant {
     VouchEndsUnreported,
     /// A source from a PBX stays after its subscription has ended.
     PbxSourceStays,
+    /// An agent that begins with a snapshot does not authorise its subscriptions again.
+    EarlierReportsIgnored,
 }
 
 /// Whether this is the simulation's build. It divides long work into small steps, so that a few records take several steps.

@@ -34,6 +34,7 @@ use placement::{PresentityKey, SlotTable};
 use sip::Message;
 
 pub use self::splits::Inheritance;
+use crate::auth::Invalidated;
 use crate::billing::Billing;
 use crate::config::AgentConfig;
 use crate::context::{AgentOutput, Keys, Outbox, ReplicaStatus};
@@ -329,6 +330,11 @@ impl Agent {
         self.status.applied = index;
         self.outbox.pending.note_snapshot();
         self.status.restored_at = Some(now.monotonic);
+        // An agent that begins with a state has missed the reports of billing about its subscriptions, as after a split or a move.
+        // Billing reports a change once, so a blocked watcher would otherwise stay subscribed.
+        if !self.status.booted && !broken(Mutant::EarlierReportsIgnored) {
+            self.notifier.rechecks_mut().report(&Invalidated::All, now.monotonic);
+        }
         self.jobs.restart(&mut context!(self, now));
         self.follow_moved(now);
         if !(self.status.booted && broken(Mutant::SnapshotUnscanned)) {

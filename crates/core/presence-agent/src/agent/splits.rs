@@ -8,7 +8,7 @@ use sip::Instant;
 
 use super::{Agent, context};
 use crate::api::{ApiReply, ApiRequest};
-use crate::auth::{AuthorisationRequest, Invalidated};
+use crate::auth::AuthorisationRequest;
 use crate::context::AgentOutput;
 use crate::context::pending::{AfterAdmission, AuthorisationPurpose};
 use crate::driver::Input;
@@ -94,8 +94,6 @@ impl Agent {
     pub fn await_opening(&mut self, now: Now) {
         self.opening =
             Some(Opening { until: now.monotonic + OPENING, needs_lists: true, requests: Vec::new() });
-        // Only the parent has the earlier reports of billing, and it drops the rechecks of the subscriptions that have moved.
-        self.notifier.handle_invalidated(&mut context!(self, now), &Invalidated::All);
     }
 
     /// Ends the wait for the lists of other groups if all that are missing have no majority. Returns whether it did.
