@@ -12,7 +12,7 @@ end=$((from + seeds))
 while [ "$from" -lt "$end" ]; do
     count=$((end - from < slice ? end - from : slice))
     out=$(SIM_FROM=$from SIM_SEEDS=$count cargo test -q --profile sim -p vedette-sim --test sim every_seed -- --nocapture 2>&1) || failed=1
-    echo "$out" | grep -E '^seed |^  Shape|seeds, |no seed covered|panicked' || echo "$out"
+    echo "$out" | grep -E '^seed |^  Shape|^  HalfAlive|seeds, |no seed covered|panicked' || echo "$out"
     from=$((from + count))
 done
 exit "$failed"

@@ -3,9 +3,14 @@
 
 use std::ops::Range;
 
+use placement::PresentityKey;
+use presence_agent::auth::BillingDecision;
+use presence_agent::shard::Bound;
+
 use crate::coverage::Seen;
 use crate::names::DISPATCHERS;
 use crate::network::{Host, Noise};
+use crate::service::topology::Change;
 use crate::world::World;
 
 #[derive(Clone, Copy, Debug)]
@@ -30,6 +35,10 @@ pub enum Fault {
     /// A replica of this node applies committed entries late.
     Lag(usize),
     BillingDown,
+    /// A dispatcher has no room for further requests.
+    WindowFull(usize),
+    /// A manager refuses new state.
+    Shortage(usize),
 }
 
 /// In ms; longer than the API server waits for a manager, and than a router waits for a replica.
@@ -41,6 +50,15 @@ impl World {
     pub fn plan_faults(&mut self) {
         if !self.shape.has_faults {
             return;
+        }
+        if let Some(case) = self.options.half_alive {
+            return self.plan_half_alive(case);
+        }
+        if self.options.misses_split {
+            return self.plan_missed_split();
+        }
+        if self.options.is_overloaded {
+            self.plan_overload();
         }
         let noise = Fault::Noise(Noise::draw(&mut self.rng));
         self.at(self.faults.start, move |world| world.begin_fault(noise, world.faults.end));
@@ -112,6 +130,49 @@ impl World {
             self.at(at, move |world| {
                 world.groups.iter_mut().for_each(|group| group.log.held_down = held_down)
             });
+        }
+    }
+
+    /// Lets limits be reached for moments, so that the copies of one request meet different conditions.
+    fn plan_overload(&mut self) {
+        for _ in 0..self.rng.between(10, 30) {
+            let from = self.any_time_of_faults();
+            let until = self.faults.end.min(from + self.rng.between(100, 1_200));
+            let faults = [Fault::WindowFull(self.rng.index(DISPATCHERS)), Fault::Shortage(self.any_member())];
+            let fault = self.pick(&faults);
+            self.at(from, move |world| world.begin_fault(fault, until));
+        }
+    }
+
+    /// Billing blocks all watchers and fails, while a group splits without one manager. That manager then gets a snapshot of the parent,
+    /// and its subscriptions return to it before billing does.
+    fn plan_missed_split(&mut self) {
+        let Range { start, end } = self.faults;
+        let node = self.any_member();
+        for other in (0..self.managers.len()).filter(|other| *other != node) {
+            let cut = Fault::Cut(Host::Manager(node), Host::Manager(other));
+            self.at(start, move |world| world.begin_fault(cut, start + 7_000));
+        }
+        self.at(start + 4_000, move |world| {
+            world.begin_fault(Fault::BillingDown, end);
+            let watchers = world.billing.decisions.keys().filter(|account| account.starts_with("watcher"));
+            for account in Vec::from_iter(watchers.map(|account| PresentityKey::restored(account))) {
+                world.change_account(account, BillingDecision::Deny);
+            }
+            world.topology.changes.push_back(Change::Split);
+        });
+        // More entries than any log keeps.
+        for time in (start + 5_000..start + 7_000).step_by(25) {
+            self.at(time, |world| {
+                world.groups[0].log.write_empty_entry(&world.network, world.now);
+                world.perform_log(0);
+            });
+        }
+    }
+
+    fn set_shortage(&mut self, node: usize, bound: Option<Bound>) {
+        for replica in self.managers[node].replicas.values_mut() {
+            replica.agent.set_shortage(bound);
         }
     }
 
@@ -194,6 +255,14 @@ impl World {
                 }
             }
             Fault::BillingDown => self.billing.down_until = until,
+            Fault::WindowFull(dispatcher) => {
+                self.set_window_full(dispatcher, true);
+                self.at(until, move |world| world.set_window_full(dispatcher, false));
+            }
+            Fault::Shortage(node) => {
+                self.set_shortage(node, Some(Bound::Memory));
+                self.at(until, move |world| world.set_shortage(node, None));
+            }
         }
     }
 }

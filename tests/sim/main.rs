@@ -1,7 +1,7 @@
 //! A deterministic simulation of the service, in one thread and without sockets.
 //!
 //! The seed determines the whole run. It chooses a [`shape`]: a cluster, and one of the [`workloads`]. The [`service`] runs the
-//! product's pure crates in models of their shells, over one [`network`]. [`faults`] and [`returns`] disturb both, and [`invariants`] judge
+//! product's pure crates in models of their shells, over one [`network`]. [`faults`], [`returns`] and [`half_alive`] disturb both, and [`invariants`] judge
 //! what is stored and sent. [`coverage`] and [`mutants`] show that the runs reach the faults, and that the invariants can fail.
 //!
 //! | variable | effect |
@@ -13,6 +13,7 @@
 
 mod coverage;
 mod faults;
+mod half_alive;
 mod invariants;
 mod mutants;
 mod names;
@@ -30,6 +31,7 @@ use std::sync::Mutex;
 use std::time::Instant;
 
 use coverage::Coverage;
+use half_alive::HalfAliveCase;
 use shape::{Shape, Workload};
 use workloads::customer::CustomerSituation;
 use workloads::renumbering::DeskSituation;
@@ -45,6 +47,8 @@ const SEEDS: u64 = 2_000;
 const QUICK_SEEDS: u64 = 150;
 /// For each workload, without `SIM_SEEDS`. An unoptimised run takes seconds.
 const USUAL_SEEDS: usize = 2;
+/// A test with few kinds of runs takes one of so many seeds.
+const SAMPLED: usize = 10;
 
 #[test]
 fn every_seed_keeps_the_invariants() {
@@ -124,6 +128,38 @@ fn every_seed_keeps_the_invariants_beside_an_owner_that_stays_slow() {
     assert!(broken.is_empty(), "seeds {broken:?} violate an invariant");
 }
 
+#[test]
+fn every_seed_keeps_the_deadlines_beside_a_part_that_is_half_alive() {
+    let cases = HalfAliveCase::all();
+    let seeds: Vec<_> = seeds("").into_iter().step_by(SAMPLED).collect();
+    let case = |seed: u64| cases[seed as usize / SAMPLED % cases.len()];
+
+    let runs = run_each(&seeds, |seed| Options { half_alive: Some(case(seed)), ..Options::default() });
+
+    let broken: Vec<_> = runs.keys().filter(|seed| runs[seed].violation.is_some()).collect();
+    assert!(broken.is_empty(), "seeds {broken:?} violate an invariant");
+}
+
+#[test]
+fn every_seed_keeps_the_invariants_while_limits_are_reached() {
+    let mut seeds = seeds(&std::env::var("SIM_SHAPE").unwrap_or_default());
+    seeds.retain(|seed| Shape::of(*seed).workload == Workload::Presence);
+    let seeds: Vec<_> = seeds.into_iter().step_by(SAMPLED).collect();
+
+    let runs = run_on_all_cores(&seeds, Options { is_overloaded: true, ..Options::default() });
+
+    let broken: Vec<_> = runs.keys().filter(|seed| runs[seed].violation.is_some()).collect();
+    assert!(broken.is_empty(), "seeds {broken:?} violate an invariant");
+}
+
+/// In this seed a blocked watcher returns to the manager that has missed the split.
+#[test]
+fn a_block_by_billing_reaches_a_manager_that_gets_the_new_group_by_a_snapshot() {
+    let run = world::run(297, Options { misses_split: true, ..Options::default() });
+
+    assert_eq!(run.violation.map(|violation| violation.to_string()), None);
+}
+
 /// In this seed billing blocks a watcher and fails, and a split moves the subscription before billing answers again.
 #[test]
 fn a_block_by_billing_reaches_a_subscription_that_a_split_moves() {
@@ -151,17 +187,24 @@ fn the_same_seed_gives_the_same_run() {
     }
 }
 
-/// Returns the runs by their seeds, and prints each violation at once.
 fn run_on_all_cores(seeds: &[u64], options: Options) -> BTreeMap<u64, Run> {
+    run_each(seeds, |_| options)
+}
+
+/// Returns the runs by their seeds, and prints each violation at once.
+fn run_each(seeds: &[u64], options_of: impl Fn(u64) -> Options + Sync) -> BTreeMap<u64, Run> {
     const UNPOISONED: &str = "no thread panics while it holds a lock";
     let seeds = Mutex::new(seeds.iter().copied());
     let runs = Mutex::new(BTreeMap::new());
     let next = || seeds.lock().expect(UNPOISONED).next();
     let work = || {
         while let Some(seed) = next() {
+            let options = options_of(seed);
             let run = world::run(seed, options);
             if let Some(violation) = &run.violation {
-                println!("seed {seed} {violation}\n  {:?}", Shape::of(seed));
+                let setting =
+                    options.half_alive.map_or(format!("{:?}", Shape::of(seed)), |case| format!("{case:?}"));
+                println!("seed {seed} {violation}\n  {setting}");
             }
             runs.lock().expect(UNPOISONED).insert(seed, run);
         }

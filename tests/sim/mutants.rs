@@ -4,6 +4,7 @@
 
 use presence_agent::mutants::{self, Mutant};
 
+use crate::half_alive::{HalfAliveCase, HalfAliveFault, Role};
 use crate::invariants::Rule;
 use crate::service::status::StatusMutant;
 use crate::shape::{Return, Shape, Stress, Workload};
@@ -287,6 +288,54 @@ fn a_verdict_that_stays_bad_after_a_return_is_found() {
 #[ignore = "long: .ci/full mutants"]
 fn a_false_alarm_in_a_run_without_faults_is_found() {
     is_found_in_status(StatusMutant::LagNeverEnds, |shape| !shape.has_faults, Rule::VerdictIsWell, 0);
+}
+
+#[test]
+#[ignore = "long: .ci/full mutants"]
+fn a_new_group_from_a_snapshot_that_misses_a_block_by_billing_is_found() {
+    let options = Options { only: Some(Rule::BillingApplies), misses_split: true, ..Options::default() };
+
+    is_found_with(Mutant::EarlierReportsIgnored, |_| true, options, 297);
+}
+
+#[test]
+#[ignore = "long: .ci/full mutants"]
+fn a_half_alive_manager_that_keeps_its_duty_is_found() {
+    for (fault, role, rule) in [
+        (HalfAliveFault::SlowLinks, Role::Follower, Rule::ServedInTime),
+        (HalfAliveFault::OnlySmallMessages, Role::Leader, Rule::ServedInTime),
+        (HalfAliveFault::SlowDisk, Role::Leader, Rule::LeaderIsFit),
+    ] {
+        expect_violation(|_| true, Options { ignores_progress: true, ..half_alive(fault, role, rule) }, 0);
+    }
+}
+
+#[test]
+#[ignore = "long: .ci/full mutants"]
+fn a_verdict_that_overlooks_a_half_alive_part_is_found() {
+    for (mutant, fault, role, rule) in [
+        (StatusMutant::AnswerIsEnough, HalfAliveFault::SlowLinks, Role::Follower, Rule::VerdictNamesFailure),
+        (
+            StatusMutant::LostDispatcherForgotten,
+            HalfAliveFault::SendsNothing,
+            Role::Dispatcher,
+            Rule::VerdictFollowsPhones,
+        ),
+    ] {
+        expect_violation(
+            |_| true,
+            Options { status_mutant: Some(mutant), ..half_alive(fault, role, rule) },
+            0,
+        );
+    }
+}
+
+fn half_alive(fault: HalfAliveFault, role: Role, rule: Rule) -> Options {
+    Options {
+        only: Some(rule),
+        half_alive: Some(HalfAliveCase { fault, role, second: None }),
+        ..Options::default()
+    }
 }
 
 fn is_found(mutant: Mutant, is_wanted: fn(Shape) -> bool, rule: Rule, first_seed: u64) {

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use progress::leadership::speeds::Speeds;
 use proxy::local_addresses::Flow;
 
 use crate::coverage::{Coverage, Seen};
@@ -14,6 +15,10 @@ pub struct Network {
     pub running: [Running; MAX_NODES],
     pub noise: Noise,
     pub seen: Coverage,
+    /// The additional time of a sync at each manager, in ms.
+    pub slow_syncs: [u64; MAX_NODES],
+    /// What each manager knows from its probes.
+    pub speeds: [Speeds; MAX_NODES],
     /// By sending and receiving host.
     links: [[Link; HOSTS]; HOSTS],
     /// The dispatcher of each open connection of a phone.
@@ -63,9 +68,24 @@ pub struct Slowness {
     pub until: u64,
 }
 
+/// A lasting fault in one direction. Unlike the drawn slow links, it also concerns heartbeats and probes.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum LinkFault {
+    Slow {
+        delay: u64,
+        until: u64,
+    },
+    Cut,
+    /// The sender cannot open a connection, and its open connections are closed.
+    NoConnections,
+    /// A message with more bytes blocks its connection. Commands for the log always count as larger.
+    MaxSize(usize),
+}
+
 /// One direction between two hosts.
 #[derive(Default)]
 struct Link {
+    fault: Option<LinkFault>,
     is_cut: bool,
     /// The additional delay of each message in ms, and the time at which the link is fast again.
     delay: u64,
@@ -103,6 +123,8 @@ impl Network {
             running: Default::default(),
             noise: Noise::default(),
             seen: Coverage::default(),
+            slow_syncs: Default::default(),
+            speeds: Default::default(),
             links: Default::default(),
             connections: BTreeMap::new(),
             last_connection: 0,
@@ -121,8 +143,55 @@ impl Network {
 
     /// Drops the messages that wait between two hosts, because their connection is closed.
     pub fn reset(&mut self, one: Host, other: Host) {
-        self.link(one, other).waiting.clear();
-        self.link(other, one).waiting.clear();
+        for (from, to) in [(one, other), (other, one)] {
+            let link = self.link(from, to);
+            link.waiting.clear();
+            if let Some(LinkFault::MaxSize(_)) = link.fault {
+                link.is_cut = false;
+            }
+        }
+    }
+
+    /// Sets the lasting fault of a link. A cut ends only with [`World::heal`].
+    pub fn set_fault(&mut self, from: Host, to: Host, fault: Option<LinkFault>) {
+        self.link(from, to).fault = fault;
+        match fault {
+            Some(LinkFault::Slow { delay, until }) => self.slow_down(from, to, delay, until),
+            Some(LinkFault::Cut) => self.link(from, to).is_cut = true,
+            _ => {}
+        }
+    }
+
+    /// Blocks a connection if its next message is too large.
+    pub fn check_size(&mut self, from: Host, to: Host, size: usize) {
+        if self.max_size(from, to).is_some_and(|max| size > max) {
+            self.link(from, to).is_cut = true;
+        }
+    }
+
+    pub fn max_size(&self, from: Host, to: Host) -> Option<usize> {
+        match self.links[from.index()][to.index()].fault {
+            Some(LinkFault::MaxSize(size)) => Some(size),
+            _ => None,
+        }
+    }
+
+    pub fn opens_connections(&self, from: Host, to: Host) -> bool {
+        self.links[from.index()][to.index()].fault != Some(LinkFault::NoConnections)
+    }
+
+    /// Returns whether a host can send requests to another host, and gets the answers.
+    pub fn connects(&self, from: Host, to: Host) -> bool {
+        self.opens_connections(from, to) && !self.is_cut(from, to) && !self.is_cut(to, from)
+    }
+
+    /// Returns what lasting faults add to a round trip between two managers, in ms.
+    pub fn added_round_trip(&self, one: usize, other: usize) -> u64 {
+        let delay = |from: usize, to: usize| match self.links[from][to].fault {
+            Some(LinkFault::Slow { delay, .. }) => delay,
+            _ => 0,
+        };
+        delay(one, other) + delay(other, one)
     }
 
     pub fn is_cut(&self, from: Host, to: Host) -> bool {
@@ -130,7 +199,7 @@ impl Network {
     }
 
     pub fn connects_managers(&self, one: usize, other: usize) -> bool {
-        !self.is_cut(Host::Manager(one), Host::Manager(other))
+        self.connects(Host::Manager(one), Host::Manager(other))
     }
 
     /// Returns whether both managers run and can exchange messages.

@@ -104,6 +104,23 @@ impl Shape {
         (0..).filter(move |seed| is_wanted(Shape::of(*seed)))
     }
 
+    /// Returns the shape for a fault that a test chooses: three managers with scripted phones, and no change of the topology.
+    pub fn plain(self) -> Shape {
+        Shape {
+            workload: Workload::Presence,
+            groups: self.groups,
+            level: Level::HIGHEST.recorded(),
+            has_old_rules: false,
+            is_placed: false,
+            splits_groups: false,
+            changes_members: false,
+            has_faults: true,
+            stress: None,
+            has_long_fault: false,
+            returns: None,
+        }
+    }
+
     /// Returns the number of managers at the start.
     pub fn founders(self) -> usize {
         match (self.is_placed, self.changes_members) {

@@ -8,6 +8,7 @@ use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use crate::coverage::Coverage;
+use crate::half_alive::{HalfAlive, HalfAliveCase};
 use crate::invariants::{Invariants, Rule, Violation};
 use crate::names::DISPATCHERS;
 use crate::network::Network;
@@ -41,6 +42,7 @@ pub struct World {
     pub options: Options,
     /// The time in which faults begin and end, if the shape has any.
     pub faults: Range<u64>,
+    pub half_alive: Option<HalfAlive>,
     /// Until then the catalogue gets no documents from other groups.
     pub move_stalls_until: u64,
     pub network: Network,
@@ -85,7 +87,22 @@ pub struct Options {
     pub has_customer: bool,
     /// A manager stays slow during the faults, and is held down.
     pub has_slow_owner: bool,
+    /// Dispatchers and managers reach their limits during the faults.
+    pub is_overloaded: bool,
+    /// Replaces the drawn faults.
+    pub half_alive: Option<HalfAliveCase>,
+    /// No part loses its duty for being half alive: a fault that the invariants must find.
+    pub ignores_progress: bool,
+    /// Replaces the drawn faults: a manager gets the new group of a split by a snapshot.
+    pub misses_split: bool,
     pub status_mutant: Option<StatusMutant>,
+}
+
+impl Options {
+    /// Returns whether the test chooses the faults, and the seed only their details.
+    pub fn chooses_faults(&self) -> bool {
+        self.half_alive.is_some() || self.misses_split
+    }
 }
 
 pub struct Run {
@@ -128,6 +145,10 @@ impl World {
         self.shape.has_faults && self.faults.contains(&self.now)
     }
 
+    pub fn has_drawn_faults(&self) -> bool {
+        self.is_faulty() && !self.options.chooses_faults()
+    }
+
     pub fn any_time_of_faults(&mut self) -> u64 {
         self.rng.between(self.faults.start, self.faults.end - 1)
     }
@@ -143,7 +164,7 @@ impl World {
     }
 
     fn new(seed: u64, options: Options) -> World {
-        let shape = Shape::of(seed);
+        let shape = if options.chooses_faults() { Shape::of(seed).plain() } else { Shape::of(seed) };
         let mut rng = Rng::new(seed);
         let topology = TopologyState::new(shape, &mut rng);
         World {
@@ -151,10 +172,13 @@ impl World {
             shape,
             options,
             faults: match shape.workload {
+                _ if let Some(case) = options.half_alive => case.draw_time(&mut rng),
+                _ if options.misses_split => FAULTS,
                 Workload::Presence if shape.returns.is_some() => ACTIONS.start..FAULTS.end,
                 Workload::Presence => ACTIONS.start..rng.between(FAULTS.start, FAULTS.end),
                 _ => FAULTS,
             },
+            half_alive: None,
             move_stalls_until: 0,
             network: Network::new(Rng::new(rng.next())),
             splits: Splits::default(),

@@ -28,10 +28,10 @@ pub struct Request {
     /// Its idempotency key in the log.
     pub key: IdempotencyKey,
     sent_at: u64,
-    /// A dispatcher answered 503, and no copy has arrived since.
+    /// A dispatcher answered 503.
     refused: bool,
-    /// A node answered neither 401 nor 503, or a lost dispatcher may have forwarded a copy.
-    served: bool,
+    /// A dispatcher was lost since the request was sent, so its copies may pass two dispatchers.
+    has_lost_dispatcher: bool,
     /// A restore may have undone the request, so that a repeat gets another answer.
     is_undone: bool,
     received: Vec<(u16, String)>,
@@ -51,7 +51,7 @@ impl Answers {
             key,
             sent_at: now,
             refused: false,
-            served: false,
+            has_lost_dispatcher: false,
             is_undone: false,
             received: Vec::new(),
         };
@@ -62,17 +62,9 @@ impl Answers {
         self.requests.get(&name(message)?)
     }
 
-    /// Handles the arrival of a request at a dispatcher.
-    pub fn arrived(&mut self, request: &Message) {
-        if let Some(request) = name(request).and_then(|name| self.requests.get_mut(&name)) {
-            // A copy after a refusal is a new request to the dispatcher, and may succeed.
-            request.refused = false;
-        }
-    }
-
     /// A 503 says only that the copies which passed this dispatcher are not stored.
     pub fn follow_lost_dispatcher(&mut self) {
-        self.requests.values_mut().for_each(|request| request.served = true);
+        self.requests.values_mut().for_each(|request| request.has_lost_dispatcher = true);
     }
 
     pub fn follow_restore(&mut self) {
@@ -82,8 +74,7 @@ impl Answers {
     /// Checks a 503 that a dispatcher sends to a phone.
     pub fn refused(&mut self, answer: &Message, groups: &[Group]) -> Check {
         let Some(request) = name(answer).and_then(|name| self.requests.get_mut(&name)) else { return Ok(()) };
-        // A copy after an answer is a new request to the dispatcher.
-        if request.served {
+        if request.has_lost_dispatcher {
             return Ok(());
         }
         request.refused = true;
@@ -98,7 +89,7 @@ impl Answers {
         Ok(())
     }
 
-    /// Checks that no refused request is committed, unless the phone sent another copy after the refusal.
+    /// Checks that no refused request is committed, whichever of its copies arrive after the refusal.
     pub fn committed(&mut self, entry: &Entry, history: &History, seen: &mut Coverage) -> Check {
         for submitted in &entry.commands {
             let key =
@@ -106,7 +97,7 @@ impl Answers {
             let Some(request) = key.and_then(|key| self.requests.get(self.by_key.get(&key)?)) else {
                 continue;
             };
-            if request.refused {
+            if request.refused && !request.has_lost_dispatcher {
                 return Rule::AnswerIsTrue
                     .broken("a request answered 503 was committed later", format!("{:?}", request.draft));
             }
@@ -118,9 +109,8 @@ impl Answers {
     }
 
     /// Checks that the change behind a 2xx is in the log that this node has applied.
-    pub fn responded(&mut self, node: usize, answer: &Message, applied: u64, history: &History) -> Check {
-        let Some(request) = name(answer).and_then(|name| self.requests.get_mut(&name)) else { return Ok(()) };
-        request.served |= !matches!(answer.status(), Some(401 | 503));
+    pub fn responded(&self, node: usize, answer: &Message, applied: u64, history: &History) -> Check {
+        let Some(request) = self.request_of(answer) else { return Ok(()) };
         let granted = matches!(answer.status(), Some(200..300));
         if granted && request.draft.purpose.is_recorded() && !history.contains(request.key, applied) {
             let draft = &request.draft;
@@ -141,7 +131,7 @@ impl Answers {
         let received = (status, lasting_values(answer));
         let first = request.received.first().cloned();
         request.received.push(received.clone());
-        // Each challenge is new, decisions of billing change, and a copy sent after a 503 may be answered before it.
+        // Each challenge is new, decisions of billing change, and a copy that another dispatcher gets may be answered 503.
         let lasting = |status: u16| ![401, 403, 480, 503].contains(&status);
         match first {
             _ if request.is_undone => Ok(()),

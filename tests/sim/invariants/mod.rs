@@ -3,6 +3,7 @@
 mod accounts;
 mod answers;
 mod catalogue;
+mod deadlines;
 mod effects;
 mod final_state;
 mod history;
@@ -25,6 +26,7 @@ use std::fmt;
 
 use answers::Answers;
 use catalogue::CatalogueVersions;
+use deadlines::Deadlines;
 use effects::Effects;
 pub use history::History;
 use lamps::Lamps;
@@ -103,6 +105,12 @@ pub enum Rule {
     OneDialogEach,
     /// After the last watcher no source from the PBX stays, and no dialog at the PBX.
     NothingUnwatched,
+    /// Beside a half-alive part, a healthy majority serves the phones of a healthy dispatcher after 3 s, and then within 2 s.
+    ServedInTime,
+    /// A leader that is much slower is replaced within 15 s, and the leaders then stay.
+    LeaderIsFit,
+    /// Beside a half-alive part the verdict is not well while a phone has waited for 10 s, and reports no outage while all phones are served.
+    VerdictFollowsPhones,
     /// The verdict names each part that has been broken for 10 s.
     VerdictNamesFailure,
     /// The verdict is well 30 s after the faults, and throughout a run without faults.
@@ -123,6 +131,7 @@ pub struct Invariants {
     versions: CatalogueVersions,
     people: People,
     verdicts: Verdicts,
+    deadlines: Deadlines,
     /// The first violation.
     pub violation: Option<Violation>,
     /// The final state of the workload is inspected.

@@ -6,6 +6,7 @@ use super::notifies::Sender;
 use super::owners::Leader;
 use super::{Check, Rule, accounts};
 use crate::names::{self, node_id};
+use crate::network::Host;
 use crate::service::log::Entry;
 use crate::service::replica::Place;
 use crate::shape::Workload;
@@ -94,8 +95,9 @@ impl World {
         let is_reachable = |one: usize, other: usize| {
             self.network.runs(other)
                 && group.log.is_member(other)
-                && group.log.held_down != Some(other)
+                && !group.log.is_held_down(one, other)
                 && self.network.connects_managers(one, other)
+                && self.network.max_size(Host::Manager(one), Host::Manager(other)).is_none()
         };
         // A manager that lacks the recorded catalogue may own nothing, and gets the catalogue only when its group has a leader.
         let home = &self.groups[self.topology.group_of(&catalogue::catalogue_key())];

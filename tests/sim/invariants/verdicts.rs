@@ -4,11 +4,13 @@
 
 use std::collections::BTreeMap;
 
-use verdict::{ClusterVerdict, FindingKind, ServicePart};
+use verdict::{ClusterVerdict, FindingKind, PhonesServed, ServicePart};
 
 use super::Rule;
 use crate::coverage::Seen;
+use crate::half_alive::HalfAlive;
 use crate::names::{self, DISPATCHERS, LISTENER, MANAGERS, group_id};
+use crate::network::Host;
 use crate::world::World;
 
 #[derive(Default)]
@@ -25,10 +27,13 @@ enum Failure {
     Silent(usize),
     /// The manager runs and votes, and reaches no other member, while the other members have a majority.
     Isolated(usize),
+    /// The manager is half alive, and has no lease of a group, while the other managers are healthy.
+    WithoutLease(usize),
     /// The manager reaches a majority with right clocks. Without that majority no manager can tell which clock is wrong.
     WrongClock(usize),
     /// Half of the voters of this group, or more, are silent.
     NoMajority(usize),
+    /// The dispatcher is killed, or is half alive and reaches no manager.
     DispatcherDown(usize),
     AddressUnassigned,
 }
@@ -36,6 +41,8 @@ enum Failure {
 /// In ms.
 const NAMED_WITHIN: u64 = 10_000;
 const WELL_WITHIN: u64 = 30_000;
+/// The time for the repair, and the time for which dispatchers report a failed request.
+const SERVED_AGAIN_WITHIN: u64 = 15_000;
 const JUDGED_EVERY: u64 = 500;
 
 impl World {
@@ -43,13 +50,16 @@ impl World {
     pub fn check_verdict(&mut self) {
         self.after(JUDGED_EVERY, World::check_verdict);
         let overdue = self.overdue_failures();
-        if self.is_faulty() && overdue.is_empty() {
+        if self.is_faulty() && overdue.is_empty() && self.half_alive.is_none() {
             return;
         }
         let verdict = verdict::judge(&self.observe_status());
         self.trace(|| format!("the verdict has {:?}", Vec::from_iter(verdict.faults())));
         for failure in overdue {
             self.check_named(failure, &verdict);
+        }
+        if let Some(fault) = self.half_alive {
+            self.check_follows_phones(fault, &verdict);
         }
         let must_be_well =
             !self.shape.has_faults || !(self.faults.start..self.faults.end + WELL_WITHIN).contains(&self.now);
@@ -80,11 +90,32 @@ impl World {
             .collect()
     }
 
+    fn check_follows_phones(&mut self, fault: HalfAlive, verdict: &ClusterVerdict) {
+        let waits_since = self.presence.phones.iter().filter_map(|phone| phone.waits_since).min();
+        if let Some(since) = waits_since.filter(|since| self.now >= since + NAMED_WITHIN)
+            && verdict.is_well()
+        {
+            self.violated(
+                Rule::VerdictFollowsPhones,
+                format!("all is well, and a phone has waited since {since}"),
+            );
+        }
+        let are_all_served = matches!(fault.part, Host::Manager(_))
+            && fault.dead.is_none()
+            && self.now >= fault.since + SERVED_AGAIN_WITHIN;
+        if are_all_served && verdict.served != PhonesServed::Yes {
+            self.violated(
+                Rule::VerdictFollowsPhones,
+                format!("all phones are served, despite {:?}", verdict.findings),
+            );
+        }
+    }
+
     fn check_named(&mut self, failure: Failure, verdict: &ClusterVerdict) {
         let manager = |node: usize| ServicePart::Manager(MANAGERS[node].into());
         let (part, seen) = match failure {
             Failure::Silent(node) => (manager(node), Seen::SilentNamed),
-            Failure::Isolated(node) => (manager(node), Seen::IsolatedNamed),
+            Failure::Isolated(node) | Failure::WithoutLease(node) => (manager(node), Seen::IsolatedNamed),
             Failure::WrongClock(node) => (manager(node), Seen::ClockNamed),
             Failure::NoMajority(group) => (ServicePart::Group(group_id(group).0), Seen::GroupNamed),
             Failure::DispatcherDown(number) => {
@@ -117,6 +148,8 @@ impl World {
                 failures.push(Failure::Silent(node));
             } else if is_alone && votes && others.any(|other| self.reaches_majority(other)) {
                 failures.push(Failure::Isolated(node));
+            } else if self.is_half_alive_without_lease(node) {
+                failures.push(Failure::WithoutLease(node));
             } else if self.managers[node].clock_error != 0 && self.knows_right_time(node) {
                 failures.push(Failure::WrongClock(node));
             }
@@ -130,7 +163,11 @@ impl World {
             }
         }
         for number in 0..DISPATCHERS {
-            if !self.dispatchers[number].is_running && self.is_remembered(number) {
+            let is_cut_off = self.half_alive.is_some()
+                && members
+                    .iter()
+                    .all(|node| !self.network.connects(Host::Dispatcher(number), Host::Manager(*node)));
+            if (!self.dispatchers[number].is_running || is_cut_off) && self.is_remembered(number) {
                 failures.push(Failure::DispatcherDown(number));
             }
         }
@@ -138,6 +175,13 @@ impl World {
             failures.push(Failure::AddressUnassigned);
         }
         failures
+    }
+
+    fn is_half_alive_without_lease(&self, node: usize) -> bool {
+        let is_half_alive =
+            |fault: HalfAlive| fault.part == Host::Manager(node) && fault.has_healthy_majority();
+        self.half_alive.is_some_and(is_half_alive)
+            && self.groups.iter().any(|group| group.log.lease(node) <= self.now)
     }
 
     /// Returns whether a running manager knows a dispatcher. Dispatchers are not in the topology, so a manager forgets them at its start.

@@ -128,7 +128,7 @@ impl Billing {
 
 impl World {
     pub fn ask_billing(&mut self, place: Place, ticket: Ticket, question: AuthorisationRequest) {
-        let fails = self.now < self.billing.down_until || self.is_faulty() && self.rng.percent(3);
+        let fails = self.now < self.billing.down_until || self.has_drawn_faults() && self.rng.percent(3);
         let answer = if fails {
             self.seen.count(Seen::BillingUnavailable);
             Authorisation::unavailable()
@@ -136,7 +136,7 @@ impl World {
             self.billing.answer(&question)
         };
         self.trace(|| format!("{place:?} asks {:?}: {:?}", question.subject, answer.decision));
-        let is_slow = self.is_faulty() && self.rng.percent(5);
+        let is_slow = self.has_drawn_faults() && self.rng.percent(5);
         let work = if is_slow { self.rng.between(100, 2_000) } else { self.rng.between(0, 15) };
         let answered_at = self.network.arrival(Host::Manager(place.node), Host::Billing, self.now) + work;
         let arrival = self.in_process(place.node, move |world| {
@@ -167,7 +167,7 @@ impl World {
 
     /// Connects a manager's stream of invalidations, which begins with `All` because earlier invalidations may be lost.
     pub fn reconnect_billing(&mut self, node: usize) {
-        let longest = if self.is_faulty() { 3_000 } else { 1_000 };
+        let longest = if self.has_drawn_faults() { 3_000 } else { 1_000 };
         let delay = self.rng.between(1, longest);
         self.send_invalidated(node, delay, Invalidated::All);
     }
@@ -180,7 +180,7 @@ impl World {
 
     fn invalidate(&mut self, messages: &[Invalidated]) {
         for node in 0..self.managers.len() {
-            if self.is_faulty() && self.rng.percent(20) {
+            if self.has_drawn_faults() && self.rng.percent(20) {
                 self.seen.count(Seen::InvalidationLost);
                 self.reconnect_billing(node);
                 continue;

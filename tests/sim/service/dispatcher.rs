@@ -64,12 +64,8 @@ impl Dispatcher {
         let listeners = [(names::LISTENER, ListenerProtocol::UdpAndTcp)];
         let local = LocalAddresses::new(names::inner(number), &listeners, &[names::DOMAIN.to_owned()]);
         let local = Arc::new(local);
-        // Without an upstream the managers get all messages and calls.
-        let has_upstream = shape.workload == Workload::Presence;
-        let vouches = shape.workload == Workload::Vouching;
-        let observe_calls = has_upstream || vouches;
-        let settings =
-            ProxySettings { has_upstream, observe_calls, upstream_registers: vouches, ..settings() };
+        let settings = settings(shape);
+        let ProxySettings { has_upstream, upstream_registers: vouches, .. } = settings;
         let mut proxy = Proxy::new(settings, local.clone(), &names::secret(), 0);
         if vouches {
             let server = names::UPSTREAM.to_string();
@@ -134,9 +130,6 @@ impl World {
             if flow.transport.reliable() { Some(dispatcher) } else { self.address_holder(dispatcher) };
         let Some(dispatcher) = receiver else { return };
         let message = parse(bytes);
-        if message.is_request() {
-            self.invariants.answers.arrived(&message);
-        }
         self.with_proxy(dispatcher, |proxy, now, sockets| {
             proxy.handle_phone_message(&message, &flow, now, sockets)
         });
@@ -146,6 +139,7 @@ impl World {
     pub fn send_to_dispatcher(&mut self, node: usize, link: LinkId, message: Message) {
         let has_link = move |dispatcher: &Dispatcher| dispatcher.links[node] == Some(link);
         let Some(dispatcher) = self.dispatchers.iter().position(has_link) else { return };
+        self.network.check_size(Host::Manager(node), Host::Dispatcher(dispatcher), message.bytes().len());
         self.transmit(Host::Manager(node), Host::Dispatcher(dispatcher), move |world| {
             if has_link(&world.dispatchers[dispatcher]) {
                 world.handle_manager_message(dispatcher, node, &message);
@@ -161,6 +155,15 @@ impl World {
                 proxy.manager_disconnected(manager_id(node), now, sockets)
             });
         }
+    }
+
+    /// Leaves a dispatcher no room for further requests, as in a storm, or gives it the usual room.
+    pub fn set_window_full(&mut self, dispatcher: usize, is_full: bool) {
+        let mut settings = settings(self.shape);
+        if is_full {
+            settings.limits.window = 0;
+        }
+        self.with_proxy(dispatcher, |proxy, now, _| drop(proxy.reload(&settings, now)));
     }
 
     /// Lets the dispatchers ping all managers, and reconnect.
@@ -182,7 +185,9 @@ impl World {
     }
 
     fn ping_manager(&mut self, dispatcher: usize, node: usize) {
-        let is_cut = self.network.is_cut(Host::Dispatcher(dispatcher), Host::Manager(node));
+        let (from, to) = (Host::Dispatcher(dispatcher), Host::Manager(node));
+        // A ping is larger than one packet.
+        let is_cut = !self.network.connects(from, to) || self.network.max_size(from, to).is_some();
         let Dispatcher { proxy, links, topology, .. } = &mut self.dispatchers[dispatcher];
         if links[node].is_none() {
             if is_cut
@@ -304,6 +309,7 @@ impl World {
             Receiver::Manager(node) => {
                 let Some(link) = self.dispatchers[dispatcher].links[node] else { return };
                 self.phones.count_copy(&message);
+                self.network.check_size(from, Host::Manager(node), message.bytes().len());
                 self.transmit_to_manager(from, node, move |world| {
                     world.manager_receives(node, link, message)
                 });
@@ -390,18 +396,23 @@ impl proxy::Network for Sockets<'_> {
     fn note(&mut self, note: ProxyEvent<'_>) {
         match note {
             ProxyEvent::Retried => self.seen.count(Seen::RequestTriedElsewhere),
-            // The proxy answers 503 only after all managers did.
+            // The proxy reports this event only for a request that all managers have refused.
             ProxyEvent::Responded { status: 503, .. } => self.seen.count(Seen::RequestRefusedByAll),
             _ => {}
         }
     }
 }
 
-fn settings() -> ProxySettings {
+fn settings(shape: Shape) -> ProxySettings {
     let second = Duration::from_secs(1);
+    // Without an upstream the managers get all messages and calls.
+    let has_upstream = shape.workload == Workload::Presence;
+    let vouches = shape.workload == Workload::Vouching;
     ProxySettings {
-        // The phones register at the managers, and desk phones at another domain.
-        upstream_registers: false,
+        has_upstream,
+        observe_calls: has_upstream || vouches,
+        // Otherwise the phones register at the managers, and desk phones at another domain.
+        upstream_registers: vouches,
         upstream_path: Path::Never,
         direct_calls: Some(true),
         feature_code: names::FEATURE_CODE.into(),

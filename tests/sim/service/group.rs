@@ -28,7 +28,7 @@ type CommandName = (NodeId, u64, u64);
 
 impl Group {
     pub fn new(shape: Shape, voters: &BTreeSet<usize>, options: Options, rng: &mut Rng) -> Group {
-        let settings = log::Settings {
+        let mut settings = log::Settings {
             timeouts: ProposalTimeouts {
                 leaderless: rng.between(1_000, 3_000),
                 propose_again: rng.between(300, 4_000),
@@ -41,7 +41,13 @@ impl Group {
             snapshot_every: rng.between(4, 50),
             kept: rng.between(0, 10),
             commits_early: options.commits_early,
+            checks_progress: options.half_alive.is_some() && !options.ignores_progress,
+            elects_promptly: options.half_alive.is_some(),
         };
+        // Deadlines hold only with the time-out of the product.
+        if options.half_alive.is_some() {
+            settings.timeouts.leaderless = 3_000;
+        }
         Group::with(Log::new(shape.nodes(), voters, settings, Rng::new(rng.next())), History::default())
     }
 
@@ -84,18 +90,30 @@ impl World {
 
     /// A cut link loses the message, because the call of the log times out.
     fn send_log_message(&mut self, group: usize, from: usize, to: usize, message: log::Message) {
-        if !self.network.connects_managers(from, to) {
+        if !self.passes(from, to, &message) {
             return;
         }
         let mut arrival = self.network.arrival(Host::Manager(from), Host::Manager(to), self.now);
         if matches!(message, log::Message::Batch { .. }) && from != to {
             arrival = arrival.max(self.managers[from].stalled_until);
         }
+        // A leader sends an entry, and a follower acknowledges it, only after the sync.
+        if message.needs_sync() {
+            arrival += self.network.slow_syncs[to];
+        }
         self.at_manager(to, arrival - self.now, move |world| {
             let wall = world.managers[to].wall(world.now);
             world.groups[group].log.receive(to, message, world.now, wall);
             world.perform_log(group);
         });
+    }
+
+    fn passes(&self, from: usize, to: usize, message: &log::Message) -> bool {
+        let (from, to) = (Host::Manager(from), Host::Manager(to));
+        // An answer takes the connection of its request.
+        let has_connection = message.is_answer() || self.network.opens_connections(from, to);
+        let fits = !message.has_commands() || self.network.max_size(from, to).is_none();
+        has_connection && fits && !self.network.is_cut(from, to)
     }
 
     fn commit(&mut self, group: usize, entry: &Entry) {

@@ -118,6 +118,7 @@ impl World {
             ..Manager::new(node, &self.topology)
         };
         self.network.running[node] = Running::Yes;
+        self.network.speeds[node] = Default::default();
         for place in self.missing_replicas(node) {
             self.open_replica(place);
         }
@@ -220,6 +221,7 @@ impl World {
         }
         self.change_topology();
         self.record_failures();
+        self.check_deadlines();
         for node in 0..self.managers.len() {
             if !self.network.runs(node) {
                 continue;

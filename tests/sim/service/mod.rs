@@ -7,6 +7,7 @@ pub mod group;
 pub mod log;
 pub mod manager;
 pub mod operations;
+pub mod probes;
 pub mod replica;
 mod restore;
 pub mod router;

@@ -10,6 +10,7 @@ use presence_agent::auth::{Authorisation, AuthorisationPriority, AuthorisationRe
 use presence_agent::config::{AgentLimits, AgentSettings, Expires};
 use presence_agent::driver::{Input, Shell};
 use presence_agent::exchange::{FromRouter, RoutedCall, ToRouter};
+use presence_agent::shard::Bound;
 use presence_agent::{
     Agent, AgentConfig, AgentOutput, LeaderView, LogEntry, MetricEvent, Now, Silence, Ticket,
 };
@@ -344,6 +345,7 @@ impl World {
             AgentOutput::Metric(MetricEvent::QuotaUsedUp) => self.seen.count(Seen::OverQuota),
             AgentOutput::Metric(MetricEvent::Rejected) => self.seen.count(Seen::Rejected),
             AgentOutput::Metric(MetricEvent::AskedAgain) => self.seen.count(Seen::AskedAgain),
+            AgentOutput::Metric(MetricEvent::Full(Bound::Memory)) if self.options.is_overloaded => {}
             AgentOutput::Metric(MetricEvent::Full(bound)) => {
                 self.violated(Rule::BelowLimits, format!("{place:?} reaches {bound:?}"));
             }

@@ -104,6 +104,17 @@ impl World {
                 report.wrong_clocks.push((MANAGERS[other].into(), error));
             }
         }
+        if self.options.half_alive.is_some() {
+            let unreached = self.network.speed_table(node, self.now).unreached_by(node_id(node));
+            report.cannot_reach = unreached.into_iter().map(|other| other.0).collect();
+            let led = self.groups.iter().filter(|group| {
+                group.log.established(&self.network).is_some_and(|(leader, _)| leader == node)
+            });
+            for group in led {
+                let held_down = (0..self.managers.len()).filter(|other| group.log.is_held_down(node, *other));
+                report.without_progress.extend(held_down.map(|other| node_id(other).0));
+            }
+        }
         if let Some(mutant) = self.options.status_mutant {
             self.distort(&mut report, mutant);
         }
@@ -136,6 +147,8 @@ impl World {
         match mutant {
             StatusMutant::AnswerIsEnough => {
                 report.refuses_requests = false;
+                report.without_progress.clear();
+                report.cannot_reach.clear();
                 for group in &mut report.groups {
                     group.leaderless_for = None;
                     group.lags.values_mut().for_each(|lag| *lag = Duration::ZERO);

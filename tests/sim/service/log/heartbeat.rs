@@ -1,16 +1,27 @@
 //! The heartbeat, every 100 ms: leases, elections and time-outs of proposals.
 
 use super::pending_proposals::Outcome;
-use super::{GRANTS, Log, NO_LEADER_BEFORE, Output};
+use super::{GRANTS, LEASE, Log, NO_LEADER_BEFORE, Output};
 use crate::coverage::Seen;
 use crate::network::Network;
+
+/// The silence after which a leader takes over, in ms.
+const TAKEOVER_SILENCE: u64 = 750;
 
 impl Log {
     /// `walls`: the wall clock of each node.
     pub fn heartbeat(&mut self, network: &Network, now: u64, walls: &[u64]) {
         let nodes = self.disks.len();
         for leader in (0..nodes).filter(|node| network.runs(*node)) {
-            if self.replicas[leader].leads {
+            if !self.replicas[leader].leads {
+                continue;
+            }
+            if self.settings.checks_progress {
+                self.check_progress(leader, network, now);
+            }
+            if self.resigns(leader) {
+                self.replicas[leader].steady_since = None;
+            } else {
                 self.send_heartbeats(leader, network, now, walls[leader]);
             }
         }
@@ -46,24 +57,29 @@ impl Log {
         }
         let quorum = self.replicas[leader].quorum_at;
         for other in &reached {
-            if self.held_down != Some(*other) {
+            self.replicas[leader].heard_at[*other] = now;
+            if !self.is_held_down(leader, *other) {
                 self.replicas[leader].last_answer[*other] = now;
                 // A follower gets the previous majority; the one that its answer counts for is not complete.
                 let committed = self.replicas[leader].commit;
                 let grants = &mut self.replicas[*other].grants;
-                grants.push_front((quorum, committed));
+                grants
+                    .push_front((quorum.saturating_sub(network.added_round_trip(leader, *other)), committed));
                 grants.truncate(GRANTS);
             }
             self.replicate(leader, *other);
         }
-        let votes = reached.iter().chain([&leader]).filter(|node| self.votes(**node)).count();
-        let has_majority = votes >= self.majority();
+        let voters = reached.iter().chain([&leader]).filter(|node| self.votes(**node));
+        let mut round_trips: Vec<_> = voters.map(|node| network.added_round_trip(leader, *node)).collect();
+        round_trips.sort_unstable();
+        let majority_round_trip = round_trips.get(self.majority() - 1);
         let replica = &mut self.replicas[leader];
-        if !has_majority {
+        let Some(round_trip) = majority_round_trip else {
             replica.steady_since = None;
             return;
-        }
-        replica.quorum_at = now;
+        };
+        // A lease counts from the moment at which the heartbeat was sent.
+        replica.quorum_at = replica.quorum_at.max(now.saturating_sub(*round_trip));
         replica.steady_since = replica.steady_since.or(Some(now));
         for node in reached.into_iter().chain([leader]) {
             if replica.matched[node] >= replica.commit {
@@ -88,7 +104,8 @@ impl Log {
             reached.filter(|voter| log_end(candidate) >= log_end(*voter)).collect()
         };
         let mut candidates: Vec<_> = voters.iter().map(|node| (*node, supporters(*node))).collect();
-        candidates.retain(|(_, supporters)| supporters.len() + 1 >= self.majority());
+        candidates
+            .retain(|(node, supporters)| supporters.len() + 1 >= self.majority() && !self.resigns(*node));
         if candidates.is_empty() {
             return;
         }
@@ -96,6 +113,7 @@ impl Log {
         while supporters.len() + 1 > self.majority() {
             supporters.swap_remove(self.rng.index(supporters.len()));
         }
+        let former = self.replicas[leader].leader;
         let latest = supporters.iter().chain([&leader]).map(|voter| self.disks[*voter].term).max();
         let term = 1 + latest.unwrap_or_default();
         self.step_down(leader, term);
@@ -106,10 +124,20 @@ impl Log {
                 self.replicas[leader].clock.observe(stamp, now);
             }
         }
+        let former_was_heard = self.quorum_at;
         self.lead(leader, now);
+        // The product counts the silence of the former leader from its last message, but takes over only a lease after the election.
+        if let Some(former) = former.filter(|former| self.settings.elects_promptly && *former != leader) {
+            self.replicas[leader].last_answer[former] = former_was_heard.max(now + LEASE - TAKEOVER_SILENCE);
+        }
         // Most pauses without a leader take as long as an election, some up to four seconds.
-        self.election_delay =
-            if self.rng.percent(70) { self.rng.between(0, 400) } else { self.rng.between(0, 3_500) };
+        self.election_delay = if self.settings.elects_promptly {
+            self.rng.between(0, 250)
+        } else if self.rng.percent(70) {
+            self.rng.between(0, 400)
+        } else {
+            self.rng.between(0, 3_500)
+        };
         self.write(leader, Vec::new(), now, walls[leader]);
     }
 
@@ -124,6 +152,7 @@ impl Log {
         replica.first_led = self.disks[leader].last();
         replica.matched = vec![0; nodes];
         replica.last_answer = vec![now; nodes];
+        replica.heard_at = vec![now; nodes];
         replica.current_at = vec![now; nodes];
         replica.quorum_at = now;
         replica.steady_since = Some(now);

@@ -12,6 +12,7 @@
 
 mod clock;
 mod disk;
+mod duties;
 mod heartbeat;
 mod members;
 mod pending_proposals;
@@ -53,6 +54,10 @@ pub struct Settings {
     pub kept: u64,
     /// A leader reports an entry as committed before a majority has it: a fault that the invariants must find.
     pub commits_early: bool,
+    /// Leaders apply the product's rule of progress.
+    pub checks_progress: bool,
+    /// Elections take as long as those of the product between healthy managers.
+    pub elects_promptly: bool,
 }
 
 pub struct Log {
@@ -62,7 +67,7 @@ pub struct Log {
     roles: Vec<Role>,
     /// The node that has returned on an older disk, until it has caught up.
     reverted: Option<usize>,
-    /// The node that makes no progress as a follower.
+    /// The follower that every leader holds down, whatever the rule of progress says.
     pub held_down: Option<usize>,
     rng: Rng,
     pub seen: Coverage,
@@ -137,6 +142,27 @@ pub enum Output {
     Committed(Rc<Entry>),
     /// A committed entry was overwritten, which must not happen.
     Vanished(Rc<Entry>),
+}
+
+impl Message {
+    pub fn is_answer(&self) -> bool {
+        matches!(self, Message::BatchAnswer { .. } | Message::Matched { .. } | Message::NewerTerm { .. })
+    }
+
+    pub fn has_commands(&self) -> bool {
+        match self {
+            Message::Append { entries, .. } => entries.iter().any(|entry| !entry.commands.is_empty()),
+            _ => matches!(self, Message::Batch { .. } | Message::Snapshot { .. }),
+        }
+    }
+
+    /// Returns whether the receiver writes to its disk.
+    pub fn needs_sync(&self) -> bool {
+        match self {
+            Message::Append { entries, .. } => !entries.is_empty(),
+            _ => matches!(self, Message::Flush | Message::Snapshot { .. }),
+        }
+    }
 }
 
 /// Decodes a command.

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use placement::NodeId;
+use progress::leadership::progress::MemberProgress;
 
 use super::clock::LogClock;
 use super::pending_proposals::{PendingProposals, ProposalTimeouts};
@@ -30,8 +31,11 @@ pub(super) struct Replica {
     pub leader_queue: Vec<Submitted>,
     /// Of a leader: the index up to which each node's log matches (Raft's matchIndex).
     pub matched: Vec<u64>,
-    /// Of a leader: when each node last answered.
+    /// Of a leader: when each node last answered while it was not held down.
     pub last_answer: Vec<u64>,
+    /// Of a leader: when each node last answered.
+    pub heard_at: Vec<u64>,
+    pub progress: MemberProgress,
     /// Of a leader: when each node last had all committed entries.
     pub current_at: Vec<u64>,
     pub quorum_at: u64,
@@ -54,6 +58,8 @@ impl Replica {
             leader_queue: Vec::new(),
             matched: vec![0; nodes],
             last_answer: vec![0; nodes],
+            heard_at: vec![0; nodes],
+            progress: MemberProgress::default(),
             current_at: vec![0; nodes],
             quorum_at: 0,
             steady_since: None,
@@ -74,7 +80,7 @@ impl Log {
     pub fn receive(&mut self, node: usize, message: Message, now: u64, wall: u64) {
         match message {
             Message::Batch { from, id, items } => {
-                let taken = self.replicas[node].leads;
+                let taken = self.replicas[node].leads && !self.resigns(node);
                 if taken {
                     if self.replicas[node].leader_queue.is_empty() {
                         self.send(node, node, Message::Flush);

@@ -33,11 +33,13 @@ impl World {
     pub fn plan_presence(&mut self) {
         let has_lists = self.rng.percent(10);
         // A restore drops the observed calls, and a dispatcher that is killed loses its unsent reports.
-        let loses_calls = matches!(self.shape.returns, Some(Return::FromBackup | Return::WithoutAddress));
+        let loses_calls = matches!(self.shape.returns, Some(Return::FromBackup | Return::WithoutAddress))
+            || self.options.half_alive.is_some();
         if !loses_calls && self.rng.percent(15) {
             self.plan_calls();
         }
-        let has_rules = self.rng.percent(10);
+        let draws_faults = !self.options.chooses_faults();
+        let has_rules = draws_faults && self.rng.percent(10);
         if has_rules {
             self.plan_rules();
         }
@@ -63,7 +65,9 @@ impl World {
             let undecided = if has_rules { BillingDecision::Allow } else { BillingDecision::Pending };
             self.plan_account(&format!("watcher{number}@{DOMAIN}"), undecided);
         }
-        self.plan_phone_faults();
+        if draws_faults {
+            self.plan_phone_faults();
+        }
         if self.shape.is_placed && self.shape.has_long_fault {
             let of_catalogue = self.topology.group_of(&catalogue::catalogue_key());
             let groups = people.map(|person| self.topology.group_of(&person.key()));
@@ -112,6 +116,10 @@ impl World {
     }
 
     fn plan_account(&mut self, account: &str, undecided: BillingDecision) {
+        if self.options.chooses_faults() {
+            self.billing.decisions.insert(account.into(), Timeline::new(BillingDecision::Allow));
+            return;
+        }
         let first = if self.rng.percent(15) { undecided } else { BillingDecision::Allow };
         self.billing.decisions.insert(account.into(), Timeline::new(first));
         for _ in 0..self.rng.between(0, 3) {
@@ -159,10 +167,11 @@ impl World {
     /// Checks what a phone has done, sends its messages, and sets its timer.
     fn perform_phone(&mut self, number: usize) {
         let flow = self.presence.phones[number].flow();
-        let is_udp = flow.transport == Transport::Udp;
+        // Deadlines hold for the phones of a healthy dispatcher, so a phone must then have only one dispatcher.
+        let strays = flow.transport == Transport::Udp && self.options.half_alive.is_none();
         for report in self.presence.phones[number].take_reports() {
             self.trace(|| format!("phone {number}: {report:?}"));
-            if is_udp && matches!(report, Report::Sent { .. }) && self.rng.percent(10) {
+            if strays && matches!(report, Report::Sent { .. }) && self.rng.percent(10) {
                 self.presence.phones[number].dispatcher = self.rng.index(DISPATCHERS);
             }
             let result = self.check_phone(number, &report);
@@ -171,7 +180,7 @@ impl World {
         for bytes in self.presence.phones[number].take_outgoing() {
             let phone = &self.presence.phones[number];
             // The dispatchers share their address, so another dispatcher may receive the response to a NOTIFY.
-            let goes_astray = is_udp && bytes.starts_with(b"SIP/2.0") && self.rng.percent(20);
+            let goes_astray = strays && bytes.starts_with(b"SIP/2.0") && self.rng.percent(20);
             let dispatcher = if goes_astray { self.rng.index(DISPATCHERS) } else { phone.dispatcher };
             if phone.silent_until <= self.now {
                 self.phone_sends(dispatcher, flow, &bytes);

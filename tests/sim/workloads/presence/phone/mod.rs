@@ -35,6 +35,8 @@ pub struct Phone {
     /// The timer in the event queue.
     pub timer_at: u64,
     pub silent_until: u64,
+    /// When it first sent the request that it still repeats, also after a challenge or a 503.
+    pub waits_since: Option<u64>,
     pub seen: Coverage,
     user: String,
     moves: u16,
@@ -95,6 +97,7 @@ impl Phone {
             script,
             timer_at: u64::MAX,
             silent_until: 0,
+            waits_since: None,
             seen: Coverage::default(),
             user,
             moves: 0,
@@ -174,6 +177,7 @@ impl Phone {
             self.reports.push(Report::Dropped);
         }
         self.again = None;
+        self.waits_since = None;
         self.script.moved();
         self.next_request_at = now;
         self.seen.count(match self.transport {
@@ -191,6 +195,7 @@ impl Phone {
 
     fn send(&mut self, draft: Draft, now: u64) {
         self.branches += 1;
+        self.waits_since.get_or_insert(now);
         let transport = self.transport.as_str();
         let address = self.address;
         let reliable = self.transport.reliable();
@@ -215,6 +220,7 @@ impl Phone {
     fn give_up(&mut self, now: u64, rng: &mut Rng) {
         let Some(transaction) = self.transaction.take() else { return };
         self.seen.count(Seen::RequestTimedOut);
+        self.waits_since = None;
         self.script.answered(&transaction.draft, Answer::None, now);
         self.reports.push(Report::GaveUp { draft: transaction.draft });
         self.next_request_at = now + rng.between(10, 500);
@@ -239,6 +245,7 @@ impl Phone {
                 self.again = Some((now + wait + rng.between(0, 300), draft));
             }
             _ => {
+                self.waits_since = None;
                 self.script.answered(&draft, Answer::Final(&message), now);
                 self.next_request_at = self.script.next_request_at(now, false, rng);
             }
