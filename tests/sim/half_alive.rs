@@ -49,6 +49,8 @@ pub struct HalfAlive {
     /// The time of a sync or a round trip at a slow part, in ms.
     pub delay: u64,
     pub since: u64,
+    /// The part led a group when the fault began.
+    pub has_led: bool,
     /// The second part, and when it died.
     pub dead: Option<(Host, u64)>,
 }
@@ -136,7 +138,9 @@ impl World {
         let delay = self.rng.between(100, 900);
         let size = self.rng.between(600, 1_400) as usize;
         self.trace(|| format!("{case:?} begins at {part:?}, with {delay} ms or {size} bytes"));
-        self.half_alive = Some(HalfAlive { case, part, delay, since: self.now, dead: None });
+        let mut leaders = self.groups.iter().filter_map(|group| group.log.established(&self.network));
+        let has_led = leaders.any(|(node, _)| Host::Manager(node) == part);
+        self.half_alive = Some(HalfAlive { case, part, delay, since: self.now, has_led, dead: None });
         if let Host::Manager(node) = part
             && case.fault.has_slow_disk()
         {

@@ -27,6 +27,8 @@ pub struct Deadlines {
 
 /// In ms after a part has failed.
 const SERVED_AGAIN_WITHIN: u64 = 3_000;
+/// A slow leader must notice its slowness and resign. The next leader must then hold it down, because it still answers.
+const SERVED_AFTER_SLOW_LEADER_WITHIN: u64 = 4_000;
 const SLOW_LEADER_REPLACED_WITHIN: u64 = 15_000;
 /// In ms after a request, a change or the end of a lease.
 const SERVED_WITHIN: u64 = 2_000;
@@ -62,7 +64,9 @@ impl World {
 
     /// Returns whether something that has been due since this time must be done by now.
     fn is_overdue(&self, since: u64, fault: HalfAlive) -> bool {
-        self.now > (since + SERVED_WITHIN).max(fault.failed_at() + SERVED_AGAIN_WITHIN)
+        let is_slow_leader = fault.has_led && fault.case.fault.is_slowness() && fault.dead.is_none();
+        let repair = if is_slow_leader { SERVED_AFTER_SLOW_LEADER_WITHIN } else { SERVED_AGAIN_WITHIN };
+        self.now > (since + SERVED_WITHIN).max(fault.failed_at() + repair)
     }
 
     fn check_is_answered(&self, phone: &Phone, fault: HalfAlive) -> Check {

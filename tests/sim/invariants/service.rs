@@ -6,7 +6,6 @@ use super::notifies::Sender;
 use super::owners::Leader;
 use super::{Check, Rule, accounts};
 use crate::names::{self, node_id};
-use crate::network::Host;
 use crate::service::log::Entry;
 use crate::service::replica::Place;
 use crate::shape::Workload;
@@ -90,6 +89,8 @@ impl World {
             replica.is_some_and(|replica| replica.lags_until <= self.now)
         };
         let leader = group.log.established(&self.network).filter(|(leader, _)| is_prompt(*leader));
+        // A majority that needs a half-alive manager may pass heartbeats, and yet commit no takeover.
+        let leader = leader.filter(|_| self.half_alive.is_none_or(|fault| fault.has_healthy_majority()));
         let leader =
             leader.map(|(node, since)| Leader { node, since, slowness: self.network.slowness_at(node) });
         let is_reachable = |one: usize, other: usize| {
@@ -97,7 +98,6 @@ impl World {
                 && group.log.is_member(other)
                 && !group.log.is_held_down(one, other)
                 && self.network.connects_managers(one, other)
-                && self.network.max_size(Host::Manager(one), Host::Manager(other)).is_none()
         };
         // A manager that lacks the recorded catalogue may own nothing, and gets the catalogue only when its group has a leader.
         let home = &self.groups[self.topology.group_of(&catalogue::catalogue_key())];
