@@ -79,10 +79,10 @@ impl RaftGroup {
         !is_slow && !is_unreached && self.leader_state().is_trusted(node)
     }
 
-    /// Returns the followers of this leader that answer, and get no lease.
+    /// Returns the voters that answer this leader, and get no lease. Standbys and replicas that still copy are behind without harm.
     pub fn followers_without_progress(&self) -> Vec<NodeId> {
-        let members = self.leader_state().role().members.into_iter();
-        members.filter(|node| self.leader_state().is_held_down(*node) && self.is_live(*node)).collect()
+        let voters = self.leader_state().role().voters.all().into_iter();
+        voters.filter(|node| self.leader_state().is_held_down(*node) && self.is_live(*node)).collect()
     }
 
     /// Returns what this node reports in its answer to a probe. A write in progress counts, so that a stall of all disks deposes no leader.
