@@ -151,14 +151,17 @@ impl ClusterVerdict {
         self.faults().any(|finding| finding.part == *part)
     }
 
-    /// Returns whether a manager must not be counted towards a majority: it is down or cut off, or one of its replicas is behind.
+    /// Returns whether a manager must not be counted towards a majority: it is down, cut off or behind, or it refuses requests.
     pub fn is_missing(&self, manager: &str) -> bool {
         let part = ServicePart::Manager(manager.to_owned());
         self.faults().any(|finding| {
             finding.part == part
                 && matches!(
                     finding.kind,
-                    FindingKind::ManagerDown | FindingKind::ReplicaBehind | FindingKind::ManagerCutOff
+                    FindingKind::ManagerDown
+                        | FindingKind::ReplicaBehind
+                        | FindingKind::ManagerCutOff
+                        | FindingKind::ManagerNotServing
                 )
         })
     }
@@ -193,14 +196,6 @@ impl FindingKind {
                 | ManagerNotServing
                 | StandbyDown
                 | Joining
-        )
-    }
-
-    /// Returns whether the named manager answers, and does not do its work.
-    pub(crate) fn disables_manager(self) -> bool {
-        matches!(
-            self,
-            FindingKind::ReplicaBehind | FindingKind::ManagerCutOff | FindingKind::ManagerNotServing
         )
     }
 

@@ -61,14 +61,8 @@ pub fn judge(observations: &Observations, groups: &[GroupState<'_>], verdict: &m
 
 /// Sets how many managers and zones can fail. A manager with a finding about its own work is no spare, even if its replicas are current.
 pub fn set_tolerance(groups: &[GroupState<'_>], verdict: &mut ClusterVerdict) {
-    let disabled: Vec<_> = verdict
-        .faults()
-        .filter(|finding| finding.kind.disables_manager())
-        .map(|finding| finding.part.clone())
-        .collect();
-    verdict.tolerance.managers =
-        groups.iter().map(|state| state.spare_replicas(&disabled)).min().unwrap_or(0);
-    verdict.tolerance.zones = groups.iter().map(|state| state.spare_zones(&disabled)).min().unwrap_or(0);
+    verdict.tolerance.managers = groups.iter().map(|state| state.spare_replicas(verdict)).min().unwrap_or(0);
+    verdict.tolerance.zones = groups.iter().map(|state| state.spare_zones(verdict)).min().unwrap_or(0);
 }
 
 impl<'a> GroupState<'a> {
@@ -187,9 +181,9 @@ impl<'a> GroupState<'a> {
         self.voters.iter().filter_map(|node| self.observations.member(*node))
     }
 
-    fn current_members(&self, disabled: &[ServicePart]) -> impl Iterator<Item = &'a ObservedMember> {
+    fn current_members(&self, verdict: &ClusterVerdict) -> impl Iterator<Item = &'a ObservedMember> {
         self.voting_members()
-            .filter(|member| !disabled.contains(&member.part()))
+            .filter(|member| !verdict.is_missing(&member.name))
             .filter(|member| !self.is_lost() && self.has_started_at(member) && !self.is_behind_at(member))
     }
 
@@ -199,15 +193,15 @@ impl<'a> GroupState<'a> {
         member.report.as_ref().is_some_and(|report| is_led || !report.is_new)
     }
 
-    fn spare_replicas(&self, disabled: &[ServicePart]) -> usize {
-        self.current_members(disabled).count().saturating_sub(self.majority())
+    fn spare_replicas(&self, verdict: &ClusterVerdict) -> usize {
+        self.current_members(verdict).count().saturating_sub(self.majority())
     }
 
     /// The zones with the most replicas fail first.
-    fn spare_zones(&self, disabled: &[ServicePart]) -> usize {
-        let mut counts: Vec<_> = count_by_zone(self.current_members(disabled)).into_values().collect();
+    fn spare_zones(&self, verdict: &ClusterVerdict) -> usize {
+        let mut counts: Vec<_> = count_by_zone(self.current_members(verdict)).into_values().collect();
         counts.sort_unstable_by(|one, other| other.cmp(one));
-        let spare = self.spare_replicas(disabled);
+        let spare = self.spare_replicas(verdict);
         (1..=counts.len()).take_while(|zones| counts[..*zones].iter().sum::<usize>() <= spare).count()
     }
 }

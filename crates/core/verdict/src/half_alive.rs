@@ -9,7 +9,7 @@ use crate::findings::{Finding, FindingKind};
 use crate::observations::{Observations, ObservedMember};
 use crate::words;
 
-/// A longer sync alone explains why a manager does not keep up.
+/// From this time of a sync on, the remedy names the disk as the cause.
 const SLOW_SYNC: Duration = Duration::from_millis(100);
 
 /// The probes of `from` get no answer from `to`.

@@ -31,9 +31,11 @@ pub fn judge(observations: &Observations, groups: &[GroupState<'_>], verdict: &m
 /// Managers that refuse requests are an outage if no other manager can get these requests, although every group has a leader.
 fn all_refusing(observations: &Observations, verdict: &mut ClusterVerdict) {
     let is_refusal = |finding: &Finding| finding.kind == FindingKind::ManagerNotServing;
-    let refusing = verdict.findings.iter().filter(|finding| is_refusal(finding)).count();
-    let answering = observations.serving_site().filter(|member| member.report.is_some()).count();
-    if refusing == 0 || refusing < answering {
+    let mut voters = observations.reports().filter(|(member, _)| !member.is_standby);
+    // A manager that is missing for another reason, such as a broken link, has no finding about its refusals.
+    let all_refuse =
+        voters.all(|(member, report)| report.refuses_requests && verdict.is_missing(&member.name));
+    if !all_refuse || !verdict.findings.iter().any(is_refusal) {
         return;
     }
     let remedy = if observations.reports().any(|(_, report)| report.supports_higher_level) {
@@ -74,7 +76,7 @@ fn down(observations: &Observations, member: &ObservedMember, groups: &[GroupSta
     let has_leaders = groups.iter().all(|state| matches!(state.leadership, Leadership::Led(_)));
     if has_leaders && !groups.is_empty() && !member.is_standby && !observations.most_voters_answer() {
         // Most managers work, although they do not answer here. The usual remedy would advise the removal of a healthy manager.
-        let remedy = "Other managers still work with most of those that do not answer here. Check the network from this process to them.";
+        let remedy = "The cluster still has a majority, so this process is probably cut off. Check its network, or ask another API server.";
         return kind.at(member.part(), text, remedy);
     }
     let mut remedy = "Start it, or check its network.".to_owned();
