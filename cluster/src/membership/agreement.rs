@@ -179,8 +179,7 @@ impl AgreementFile {
 
     /// Reads the file, and blocks.
     pub fn load(&self) -> Result<(), FileError> {
-        const REMEDY: &str =
-            "it has an agreement to a promotion. Remove the file, which withdraws that agreement";
+        const REMEDY: &str = "it has an agreement to a promotion, or its withdrawal. Remove the file once no promotion is unfinished";
         let path = self.0.path();
         *self.0.saved.lock() = match atomic_file::read(&path) {
             Ok(None) => None,

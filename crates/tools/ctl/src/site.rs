@@ -33,7 +33,7 @@ pub enum Step {
     },
     /// Give up a promotion whose founder is lost. Changes that the founder has acknowledged are lost
     Withdraw {
-        /// Do not ask
+        /// Do not ask whether the founder is stopped
         #[arg(long)]
         yes: bool,
     },
@@ -45,8 +45,8 @@ const USUAL_PROMOTION: Duration = Duration::from_secs(15);
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
 const WITHDRAWN: &str = "the promotion is withdrawn, and the changes that its founder has acknowledged are lost\n\
-    Start the former site, or repeat `vedette ctl site promote`. Restart the API servers that have used the founder. \
-    The founder joins again once its data folder is empty.";
+    Start the former site, or repeat `vedette ctl site promote`. Restart the dispatchers and API servers that have used the founder.\n\
+    Start the founder, and each standby that has not answered, only with an empty data folder: together they would replace the former site.";
 
 pub async fn run(
     client: &Client,
@@ -65,7 +65,7 @@ pub async fn run(
         Some(Step::Withdraw { yes }) => {
             if !yes {
                 confirm(
-                    "The changes that the founder has acknowledged since the promotion are lost. Give up this promotion?",
+                    "The changes that the founder has acknowledged since the promotion are lost. Are the founder and all standbys that do not answer stopped?",
                 )?;
             }
             client.call(routes::WITHDRAW_PROMOTION).await.map_err(with_hint_on_tokens)?;
@@ -206,10 +206,7 @@ fn sites(cluster: &ClusterStatus) -> String {
     if lines.len() == 1 && !members.iter().any(|member| member.is_standby) {
         lines.push("there are no standbys; docs/sites.md shows how to add them. After a promotion the managers of both sites appear as they join".to_owned());
     }
-    lines.join(
-        "
-",
-    )
+    lines.join("\n")
 }
 
 /// Returns the first finding of each kind that concerns the sites.
