@@ -30,7 +30,7 @@ pub enum NotPromoted {
     StillServes,
     #[error(
         "the clock of {0} differs from the serving site by over 5 minutes, so watchers would lose their subscriptions: set that \
-         clock, or stop {0}. If its clock is right, restart {0}. `vedette ctl status` names every wrong clock"
+         clock. Stopping {0} instead loses the changes that only {0} has. If its clock is right, restart {0}. `vedette ctl status` names every wrong clock"
     )]
     WrongClock(String),
     #[error("this site has been promoted already")]

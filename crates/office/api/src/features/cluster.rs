@@ -236,11 +236,12 @@ impl ClusterApi {
         let ask = async |address: &str, begins| {
             self.ask_standby(address, v1::PromoteRequest { founder: founder.node, begins }).await
         };
-        // Those that have agreed before are asked first, so that a refused attempt binds no further standby.
-        for has_agreed in [true, false] {
-            let asked = standbys.iter().filter(|(_, status)| (status.agreed_founder != 0) == has_agreed);
-            try_join_all(asked.map(|(address, _)| ask(address, false))).await?;
-        }
+        // A refused attempt must bind no further standby. So ask those first that have reasons of their own to refuse: the standbys with
+        // an earlier agreement, and then the founder.
+        let agreed = standbys.iter().filter(|(_, status)| status.agreed_founder != 0);
+        try_join_all(agreed.map(|(address, _)| ask(address, false))).await?;
+        ask(chosen, false).await?;
+        try_join_all(standbys.iter().map(|(address, _)| ask(address, false))).await?;
         ask(chosen, true).await?;
         Ok(founder.clone())
     }
