@@ -125,10 +125,13 @@ impl Members {
         self.agreed_founder() == Some(self.local.identity().id)
     }
 
-    /// An agreement does not count once its founder has joined the serving site again, which it does under a new id.
+    /// Returns the founder of an unfinished promotion, by its id in the former cluster. The founder itself reports it while it is alone.
     pub fn agreed_founder(&self) -> Option<NodeId> {
-        let founder = self.local.agreement().open()?.founder;
-        self.local.topology().is_promotable(founder).then_some(founder)
+        let agreement = self.local.agreement().open()?;
+        let topology = self.local.topology();
+        // An agreement does not count once its founder has joined the serving site again, which it does under a new id.
+        let counts = topology.cluster != agreement.cluster || topology.is_promotable(agreement.founder);
+        counts.then_some(agreement.founder)
     }
 
     async fn replace_agreement(

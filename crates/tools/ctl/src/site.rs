@@ -45,7 +45,7 @@ const USUAL_PROMOTION: Duration = Duration::from_secs(15);
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
 const WITHDRAWN: &str = "the promotion is withdrawn, and the changes that its founder has acknowledged are lost\n\
-    Start the former site, or repeat `vedette ctl site promote`. Restart the dispatchers and API servers that have used the founder.\n\
+    Start the former site, or repeat `vedette ctl site promote`. Restart the dispatchers that have used the founder.\n\
     Start the founder, and each standby that has not answered, only with an empty data folder: together they would replace the former site.";
 
 pub async fn run(

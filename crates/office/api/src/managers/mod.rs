@@ -64,6 +64,8 @@ pub struct ManagerClient {
     probes: AtomicU64,
     /// The id of the cluster; 0 before the first answer.
     cluster: AtomicU64,
+    /// The cluster comes from a promotion that is not finished, and that an operator may withdraw.
+    is_provisional: AtomicBool,
     /// The cluster's log time, from the latest status of a manager with leaders.
     clock: Mutex<Option<LogClock>>,
     outages: Mutex<Outages>,
@@ -120,6 +122,7 @@ impl ManagerClient {
             probes: AtomicU64::new(0),
             has_refused_settings: AtomicBool::new(false),
             cluster: AtomicU64::new(0),
+            is_provisional: AtomicBool::new(false),
             clock: Mutex::default(),
             outages: Mutex::default(),
         })

@@ -169,10 +169,8 @@ impl ManagerClient {
             (status, clock)
         });
         let probes = join_all(probes).await;
-        let answering = probes.iter().filter_map(|(status, _)| cluster_of(status.as_ref().ok()?.cluster));
-        let present = cluster_of(self.cluster.load(Ordering::Relaxed));
-        let cluster = select_cluster(present, &answering.collect::<Vec<_>>());
-        self.cluster.store(cluster.unwrap_or_default().0, Ordering::Relaxed);
+        let answers: Vec<_> = probes.iter().filter_map(|(status, _)| status.as_ref().ok()).collect();
+        self.follow_cluster(&answers);
         let probes = known.iter().zip(probes).map(|(manager, (status, clock))| {
             let (answer, result) = manager.record(status.and_then(|status| self.own(manager, status)));
             if let Some(status) = answer.as_ref().filter(|status| has_leaders(status)) {
@@ -188,6 +186,22 @@ impl ManagerClient {
         self.probes.fetch_max(number, Ordering::Relaxed);
         let changes = self.outages.lock().record(&results);
         changes.iter().for_each(|changes| log(changes, &results));
+    }
+
+    /// Chooses the cluster to use. A provisional cluster counts only while it answers. Otherwise a withdrawn founder that returns for a moment
+    /// would keep this server from the cluster that the operator has chosen.
+    fn follow_cluster(&self, answers: &[&NodeStatus]) {
+        let answering: Vec<_> = answers.iter().filter_map(|status| cluster_of(status.cluster)).collect();
+        let is_provisional = self.is_provisional.load(Ordering::Relaxed);
+        let present = cluster_of(self.cluster.load(Ordering::Relaxed));
+        let binding = present.filter(|present| !is_provisional || answering.contains(present));
+        let cluster = select_cluster(binding, &answering).or(present).unwrap_or_default();
+        self.cluster.store(cluster.0, Ordering::Relaxed);
+        let mut own = answers.iter().filter(|status| status.cluster == cluster.0).peekable();
+        if own.peek().is_some() {
+            let is_provisional = own.all(|status| status.agreed_founder != 0 && !status.is_standby);
+            self.is_provisional.store(is_provisional, Ordering::Relaxed);
+        }
     }
 
     /// Refuses the status of a manager of another cluster, and notes whether the manager is one.
