@@ -125,6 +125,7 @@ kinds! {
     UpstreamSilent "upstream_silent" Warning,
     SettingsRefused "settings_refused" Warning,
     DiskLow "disk_low" Warning,
+    DiskSlow "disk_slow" Warning,
     TimeJumped "time_jumped" Warning,
     MixedVersions "mixed_versions" Warning,
     UpgradeUnfinished "upgrade_unfinished" Warning,

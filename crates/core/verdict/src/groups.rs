@@ -154,7 +154,7 @@ impl<'a> GroupState<'a> {
         let all = self.voters.len();
         let answering = self.voting_members().filter(|member| member.report.is_some()).count();
         let text = format!(
-            "{subject} {verb} out of service{time}, with answers from {answering} of its {all} managers ({names})."
+            "{subject} {verb} out of service{time}. Its managers are {names}; answering: {answering} of {all}."
         );
         let remedy = if self.observations.is_switching_sites {
             "A switchover is in progress, and needs most managers of both sites: start them. If the sites are cut apart, the other \

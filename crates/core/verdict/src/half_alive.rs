@@ -6,11 +6,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::findings::{Finding, FindingKind};
-use crate::observations::{Observations, ObservedMember};
+use crate::observations::{ManagerReport, Observations, ObservedMember};
 use crate::words;
 
 /// From this time of a sync on, the remedy names the disk as the cause.
 const SLOW_SYNC: Duration = Duration::from_millis(100);
+/// A busy disk may take [`SLOW_SYNC`] now and then, so a warning of its own needs a longer time.
+const VERY_SLOW_SYNC: Duration = Duration::from_millis(400);
 
 /// The probes of `from` get no answer from `to`.
 #[derive(Clone, Copy)]
@@ -34,6 +36,19 @@ pub fn managers(observations: &Observations) -> BTreeMap<u64, Finding> {
         }
     }
     found
+}
+
+/// Returns a warning about a slow disk. Its manager keeps up while the majority needs it or is as slow, and then delays every change.
+pub fn slow_disk(member: &ObservedMember, report: &ManagerReport) -> Option<Finding> {
+    if report.sync < VERY_SLOW_SYNC || report.is_new {
+        return None;
+    }
+    let text = format!(
+        "A sync of the disk of manager {} takes {} ms, which delays changes.",
+        member.name,
+        report.sync.as_millis()
+    );
+    Some(FindingKind::DiskSlow.at(member.part(), text, "If this lasts, repair or replace the disk."))
 }
 
 fn broken_links(observations: &Observations) -> Vec<BrokenLink<'_>> {

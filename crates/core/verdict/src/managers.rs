@@ -159,7 +159,7 @@ fn voter(
             "Unless it is starting or stopping, read its log.",
         ));
     }
-    None
+    half_alive::slow_disk(member, report)
 }
 
 /// A promotion needs the consent of most standbys, and takes the data of one standby.

@@ -530,6 +530,16 @@ fn a_manager_that_does_not_keep_up_is_no_spare_and_its_slow_disk_is_named() {
 }
 
 #[test]
+fn a_slow_disk_that_the_majority_needs_is_a_warning() {
+    let mut observed = cluster("abc", 0);
+    observed.members[2].report = None;
+
+    report(&mut observed, 2).sync = Duration::from_millis(500);
+
+    assert_eq!(found(&observed), ["manager_down m3", "disk_slow m2"]);
+}
+
+#[test]
 fn a_link_to_a_manager_that_starts_or_is_down_is_no_finding() {
     let mut observed = cluster("abc", 0);
     report(&mut observed, 1).cannot_reach = vec![3];
