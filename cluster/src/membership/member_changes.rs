@@ -46,8 +46,8 @@ pub enum NotChanged {
     #[error("{0} is being removed; `vedette ctl member add {0}` takes it back")]
     Leaving(String),
     #[error(
-        "without {name} the managers that are left are no majority{}; start another one first",
-        if missing.is_empty() { String::new() } else { format!(" (missing: {})", missing.join(", ")) }
+        "without {name} the managers that are left are no majority{}; start or repair another one first",
+        if missing.is_empty() { String::new() } else { format!(" (down or behind: {})", missing.join(", ")) }
     )]
     NoMajority { name: String, missing: Vec<String> },
     #[error("the managers changed in the meantime; try again")]
@@ -256,7 +256,9 @@ mod tests {
         let refused = marks(MemberAction::Remove, &[2]).unwrap_err();
         assert_eq!(refused, NotChanged::NoMajority { name: "m3".into(), missing: vec!["m2".into()] });
         assert!(
-            refused.to_string().contains("no majority (missing: m2); start another one first"),
+            refused
+                .to_string()
+                .contains("no majority (down or behind: m2); start or repair another one first"),
             "{refused}"
         );
     }

@@ -105,7 +105,8 @@ fn catalogue(api: &MemberApi) -> Option<Work> {
         )
     } else {
         format!(
-            "the catalogue has no majority: version {version} applies, and people, rules of domains, connectors and PBXs cannot be changed"
+            "no majority of the catalogue is in contact: version {version} applies there, and that manager cannot change people, rules of \
+             domains, connectors and PBXs"
         )
     };
     Some(WorkKind::Catalogue.work("", failing(format!("as manager {} sees it, {reason}", api.name))))

@@ -212,7 +212,7 @@ fn a_group_with_a_majority_serves_by_its_rules_while_the_catalogue_has_none_and_
     [3, 4].into_iter().for_each(|manager| cluster.kill(manager));
 
     until("the catalogue in the status", || {
-        cluster.ctl(&["status"]).to_string().contains("the catalogue has no majority")
+        cluster.ctl(&["status"]).to_string().contains("no majority of the catalogue")
     });
     let subscribe = |watcher, user| Phone::new(watcher, cluster.sip()).subscribe(user).0.status();
     // Some groups have both remaining managers, but may still elect a leader.
