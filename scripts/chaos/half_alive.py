@@ -52,6 +52,8 @@ REPLACED_SECONDS = 15
 SLOW_MILLISECONDS = 150
 # A duty may leave the half-alive part, and be balanced once among the others.
 MAX_MOVES = 2
+# The first hold-down is shorter than a pause of the fault that comes and goes, so a duty returns once. The doubled hold-down must last.
+MAX_MOVES_WITH_PAUSES = 3
 # A dispatcher that is cut off stays ready for some seconds (docs/monitoring.md), and the address moves after two failed checks.
 CHECK_SECONDS, FAILED_CHECKS = 0.5, 2
 UNREADY_SECONDS = 10
@@ -204,7 +206,8 @@ def play_fault(impairment: Impairment, role: Role, day: Day) -> Outcome:
     if impairment.is_slow and role is Role.LEADER and leaders(cluster, held + REPLACED_SECONDS, lifted) & {host}:
         violations.append(f"the slow manager leads after {REPLACED_SECONDS} s")
     during, after = day.moves(fault.began, lifted), day.moves(lifted)
-    violations += back_and_forth(during, "during the fault") + back_and_forth(after, "after the fault")
+    violations += back_and_forth(during, MAX_MOVES if impairment.is_steady else MAX_MOVES_WITH_PAUSES, "during the fault")
+    violations += back_and_forth(after, MAX_MOVES, "after the fault")
     waits = [wait for waits in day.waits().values() for wait in waits]
     verdicts.faults += broken_promises(waits, SERVED_AGAIN_SECONDS, cluster.part(host))
     violations += verdicts.finish() + day.end()
@@ -253,10 +256,10 @@ def too_long(longest: dict[str, float], limit: float) -> list[str]:
     return [f"{what} waits {seconds:.1f} s (limit {limit:g} s)" for what, seconds in longest.items() if seconds > limit]
 
 
-def back_and_forth(moved: Moves, when: str) -> list[str]:
+def back_and_forth(moved: Moves, limit: int, when: str) -> list[str]:
     most = {"the leader of a group": moved.leaders, "the owner of a subscription": moved.owners}
     counts = {duty: max(counter.values(), default=0) for duty, counter in most.items()}
-    return [f"{duty} changes {count} times {when}" for duty, count in counts.items() if count > MAX_MOVES]
+    return [f"{duty} changes {count} times {when}" for duty, count in counts.items() if count > limit]
 
 
 def broken_promises(waits: list[Wait], limit: float, part: str) -> list[Fault]:
