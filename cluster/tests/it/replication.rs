@@ -59,6 +59,8 @@ fn a_follower_of_three_applies_what_it_has_stored_and_that_survives_the_leader()
     // This needs the follower's answer. Without one for an earlier record, the leader would only repeat that record.
     cluster.commit(leader, GROUP, 0..1);
     cluster.relays().hold_answers(leader, follower, true);
+    // Otherwise the others could elect a leader on a busy machine, and that leader would bring the commit.
+    cluster.relays().make_unreachable(leader);
 
     cluster.propose(leader, GROUP, 1..2);
 
