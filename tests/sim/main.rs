@@ -168,6 +168,14 @@ fn a_block_by_billing_reaches_a_subscription_that_a_split_moves() {
     assert_eq!(run.violation.map(|violation| violation.to_string()), None);
 }
 
+/// In this seed a report about an account reaches the new group of a split before the catalogue does.
+#[test]
+fn an_agent_without_the_catalogue_rejects_no_watcher() {
+    let run = world::run(13385, Options::default());
+
+    assert_eq!(run.violation.map(|violation| violation.to_string()), None);
+}
+
 /// In this seed an owner restores a snapshot with a new epoch, and the presentity changes before the scan has ended.
 #[test]
 fn a_notify_directly_after_a_snapshot_has_a_cseq_of_the_new_epoch() {

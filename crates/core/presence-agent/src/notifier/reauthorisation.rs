@@ -58,9 +58,9 @@ impl Notifier {
     /// Requests authorisations for the subscriptions that are due.
     pub fn request_rechecks(&mut self, cx: &mut Context<'_>) {
         let deliveries = &self.deliveries;
-        // Before the Boot is in the log, this node does not know what it owns.
-        if !cx.shard.has_booted(cx.config.node, cx.config.incarnation) || cx.outbox.pending.rechecks() >= BUSY
-        {
+        // Before the Boot is in the log, this node does not know what it owns. Without the catalogue it would take each watcher for an
+        // unknown account, and reject it.
+        if !cx.status.booted || cx.outbox.pending.rechecks() >= BUSY {
             return;
         }
         for id in self.rechecks.take_due(deliveries.len(), |from| deliveries.ids_from(from), cx.now.monotonic)
