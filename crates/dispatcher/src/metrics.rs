@@ -30,6 +30,8 @@ metric_list! {
         "Flows of UDP phones with a registration or subscriptions that are kept open.";
     counter KEEP_ALIVES = "vedette_dispatcher_keep_alives_total"
         "Empty datagrams sent to UDP phones so that NATs keep their flows open.";
+    counter PROBES = "vedette_dispatcher_flow_probes_total"
+        "OPTIONS sent to UDP phones whose NOTIFYs are unanswered, or whose subscriptions lead to another dispatcher.";
     counter FULL = "vedette_dispatcher_queue_full_total"
         "Times that a `queue` had no room.";
     gauge QUEUED = "vedette_dispatcher_connection_queue_bytes"
@@ -93,6 +95,7 @@ pub struct Metrics {
     pub in_flight: Gauge,
     pub queued: Gauge,
     pub kept_flows: Gauge,
+    pub probes: Counter,
     pub keep_alives: Counter,
 }
 
@@ -134,6 +137,7 @@ impl Metrics {
             in_flight: gauge!(IN_FLIGHT),
             queued: gauge!(QUEUED),
             kept_flows: gauge!(KEPT_FLOWS),
+            probes: counter!(PROBES),
             keep_alives: counter!(KEEP_ALIVES),
         }
     }
@@ -171,6 +175,8 @@ impl Metrics {
             Queue::Answered => "answered",
             Queue::RefusedSources => "refused_sources",
             Queue::KeptFlows => "kept_flows",
+            Queue::FlowSigns => "flow_signs",
+            Queue::Notifies => "notifies",
             Queue::Hop => "hop",
             Queue::Observed => "observed",
         };

@@ -66,6 +66,11 @@ impl Outbox {
         Ok(())
     }
 
+    /// Returns the bytes that are not written yet.
+    pub fn queued(&self) -> usize {
+        self.state.lock().cost
+    }
+
     /// Writes all messages until the stream fails.
     pub async fn write_to(&self, mut stream: impl AsyncWrite + Unpin) -> std::io::Result<()> {
         loop {

@@ -108,7 +108,7 @@ impl Receiver {
         let message = match framed.parse(&self.config.limits.message) {
             Ok(message) => message,
             Err(reason) => {
-                self.with_proxy(|proxy, now, _| proxy.handle_datagram(flow, now));
+                self.with_proxy(|proxy, now, _| proxy.handle_sign_of_life(flow, now));
                 if matches!(reason, sip::NotSip::Empty) {
                     return true;
                 }
@@ -128,6 +128,11 @@ impl Receiver {
         }
         self.with_proxy(|proxy, now, sender| proxy.handle_phone_message(&message, flow, now, sender));
         true
+    }
+
+    /// Records a keep-alive on the connection of a phone.
+    pub fn receive_keep_alive(&self, flow: &Flow) {
+        self.with_proxy(|proxy, now, _| proxy.handle_sign_of_life(flow, now));
     }
 
     /// Reads and writes a connection with a manager until it breaks or carries something other than SIP.
@@ -222,6 +227,15 @@ impl Receiver {
     /// Whether connections from this address begin with a PROXY protocol header.
     pub fn is_proxy(&self, source: IpAddr) -> bool {
         self.reloaded.borrow().proxies.iter().any(|network| network.contains(&source.to_canonical()))
+    }
+
+    pub fn is_trusted(&self, source: IpAddr) -> bool {
+        self.reloaded
+            .borrow()
+            .proxy
+            .trusted_peers
+            .iter()
+            .any(|network| network.contains(&source.to_canonical()))
     }
 
     /// Replaces the members. Returns the new links, which the caller must run.

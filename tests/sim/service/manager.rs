@@ -10,6 +10,7 @@ use presence_agent::LinkId;
 use presence_agent::driver::Input;
 use presence_agent::exchange::RoutedRequest;
 use router::{Router, RouterLimits, RouterWakeup, SipRoute, StreamId};
+use sip::control::FlowReport;
 use sip::{Instant, Message};
 use verdict::ProcessRegister;
 
@@ -188,6 +189,12 @@ impl World {
 
     /// Handles a message of a dispatcher.
     pub fn manager_receives(&mut self, node: usize, link: LinkId, message: Message) {
+        if let Some(report) = FlowReport::of(&message, &names::secret().derive("flow")).map(Arc::new) {
+            for place in self.places_at(node) {
+                self.handle_input(place, Input::Flows(report.clone()));
+            }
+            return;
+        }
         match self.managers[node].destination(&message) {
             Some(SipRoute::Agent(group)) => {
                 let input = if message.is_request() {

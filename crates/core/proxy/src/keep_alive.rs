@@ -68,6 +68,10 @@ impl KeptFlows {
         }
     }
 
+    pub fn has(&self, flow: UdpFlow) -> bool {
+        self.flows.contains_key(&flow)
+    }
+
     /// Returns the next flow that needs a datagram now.
     pub fn poll_silent(&mut self, now: Instant) -> Option<UdpFlow> {
         while let Some((_, flow)) = self.due.first().copied().filter(|(due, _)| *due <= now) {

@@ -24,6 +24,11 @@ pub trait Network {
         true
     }
 
+    /// Returns whether half of the queue of a connection is used. Connection 0 is the one that this dispatcher has opened to the remote address.
+    fn is_busy(&self, _connection: &Flow) -> bool {
+        false
+    }
+
     /// Sends a request over TCP to a phone that uses UDP; opens the connection if there is none.
     fn request_phone_over_tcp(&mut self, to: SocketAddr, request: Bytes) -> Result<(), Unsent>;
 
@@ -101,6 +106,8 @@ pub enum ProxyEvent<'a> {
     },
     /// A request was sent again, to another manager or server.
     Retried,
+    /// A probe was sent to a phone.
+    Probed,
     /// A request got no final response in time.
     TimedOut,
     /// A request to a phone on UDP exceeds [`crate::ProxyLimits::datagram`], and was handled in this way.
@@ -153,6 +160,8 @@ pub enum Queue {
     /// To a manager, over a connection that the manager opened.
     Inner,
     Connection,
+    /// The part of a connection's queue that NOTIFYs may use.
+    Notifies,
     Udp,
     /// Requests that the upstream has not answered.
     Relayed,
@@ -166,6 +175,8 @@ pub enum Queue {
     RefusedSources,
     /// Flows that are kept open.
     KeptFlows,
+    /// The signs of flows for the next report to the managers.
+    FlowSigns,
     /// To another dispatcher.
     Hop,
     /// Calls and phones that are observed.

@@ -21,7 +21,7 @@ pub enum OversizePolicy {
     Send,
     /// Opens a TCP connection to the phone's UDP address; sends a datagram if that fails.
     Tcp,
-    /// Answers 513. The watcher then misses notifications until the document is smaller.
+    /// Answers 513. A list then travels in smaller parts; any other watcher misses notifications until the document is smaller.
     Refuse,
 }
 
@@ -36,7 +36,7 @@ pub struct OversizeRequests {
 /// Time before another connection is tried to a phone that may support no TCP.
 const NO_TCP: Duration = Duration::from_secs(600);
 /// Time before another connection is tried to a phone or proxy that had one: it may be restarting.
-pub const RESTART: Duration = Duration::from_secs(10);
+pub const RESTART: Duration = Duration::from_secs(1);
 /// Phones in `unreachable` at most; beyond that the oldest are removed and get another try.
 const MAX_UNREACHABLE: usize = 16_384;
 

@@ -1,13 +1,14 @@
 //! The half of the proxy between phones and managers. It knows nothing of calls or PBXs.
 //!
 //! `admission` limits each source, `to_managers` keeps a request until a manager answers it, and `to_phones` sends NOTIFYs and responses.
-//! `peers` and `remote_side` serve the subscriptions of and at other servers.
+//! `flow_signs` tells the managers which phones are there. `peers` and `remote_side` serve the subscriptions of and at other servers.
 
-use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use flow_signs::FlowSigns;
 use placement::PresentityKey;
 use restart::Restart;
 use sip::remote::RemoteServer;
@@ -28,6 +29,7 @@ use crate::settings::{ProxyLimits, ProxySettings};
 use crate::throttle::{RefusalLimits, Throttle};
 
 mod admission;
+mod flow_signs;
 mod peers;
 mod remote_side;
 mod restart;
@@ -57,6 +59,9 @@ pub(crate) struct PresenceSide {
     pub is_ready: bool,
     deliverer: Deliverer,
     hops: Hops,
+    flow_signs: FlowSigns,
+    /// The connections over which trusted peers have sent a request.
+    proxy_connections: BTreeSet<(IpAddr, Transport, u64)>,
     /// The peer at each connection that has shown the certificate of a peer.
     peer_connections: BTreeMap<u64, usize>,
     /// The servers of each peer, by its position.
@@ -81,7 +86,12 @@ pub(crate) struct RefusedOwnRequest {
 }
 
 impl PresenceSide {
-    pub fn new(settings: ProxySettings, local: Arc<LocalAddresses>, secret: &Secret) -> PresenceSide {
+    pub fn new(
+        settings: ProxySettings,
+        local: Arc<LocalAddresses>,
+        secret: &Secret,
+        probe_key: u64,
+    ) -> PresenceSide {
         let ProxySettings { limits, timings, .. } = &settings;
         PresenceSide {
             forwarder: Forwarder::new(secret, &settings.trusted_peers),
@@ -98,6 +108,8 @@ impl PresenceSide {
             is_ready: true,
             deliverer: Deliverer::new(secret),
             hops: Hops::new(secret, local.inner()),
+            flow_signs: FlowSigns::new(secret, probe_key),
+            proxy_connections: BTreeSet::new(),
             peer_connections: BTreeMap::new(),
             peer_servers: BTreeMap::new(),
             local,
@@ -118,6 +130,7 @@ impl PresenceSide {
     /// Takes the trusted peers, rates and quotas of `newer`.
     pub fn reload(&mut self, newer: &ProxySettings) {
         self.forwarder.set_trusted_peers(&newer.trusted_peers);
+        self.proxy_connections.retain(|(host, ..)| self.forwarder.is_trusted(*host));
         self.settings.trusted_peers.clone_from(&newer.trusted_peers);
         self.reload_rates(&newer.limits);
 

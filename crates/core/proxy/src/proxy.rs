@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use sip::control::FlowReport;
 use sip::remote::SubscriberTag;
 use sip::{Instant, Message, Method, Name, Secret, Transport};
 
@@ -54,7 +55,7 @@ impl Proxy {
         probe_key: u64,
     ) -> Proxy {
         let pbxs = PbxSide::new(&settings, &local, secret, probe_key);
-        Proxy { presence: PresenceSide::new(settings, local, secret), pbxs }
+        Proxy { presence: PresenceSide::new(settings, local, secret, probe_key), pbxs }
     }
 
     /// Handles a message from a phone or the upstream, received by a public listener.
@@ -67,6 +68,8 @@ impl Proxy {
     ) {
         self.presence.record_datagram(from, now);
         if message.is_request() {
+            self.presence.record_sign_of_life(from);
+            self.presence.record_proxy_connection(from);
             self.phone_request(message, from, now, network);
         } else {
             self.phone_response(message, from, now, network);
@@ -120,6 +123,9 @@ impl Proxy {
         if response.method() == Method::Register {
             self.pbxs.registered(back.key, response, &back.to, None, &mut Context { presence, now, network });
         } else {
+            if matches!(response.method(), Method::Subscribe | Method::Publish) {
+                presence.record_accepted(response, &back.to, now);
+            }
             presence.respond(&back.to, forward::response_for_phone(response, &presence.local), network);
         }
         if status >= 200 {
@@ -148,6 +154,10 @@ impl Proxy {
             Method::Subscribe | Method::Options | Method::Register => {
                 self.presence.request_remote(request, source, network)
             }
+            Method::Ack if FlowReport::is(request) => {
+                self.presence.send_probes(request, now, network);
+                Ok(())
+            }
             _ => self.presence.request_phone(request, source, now, network),
         }
     }
@@ -157,7 +167,8 @@ impl Proxy {
         self.presence.managers.connected(manager);
     }
 
-    /// Records the answer of a manager to a ping. A manager that begins to serve gets the requests that wait.
+    /// Records the answer of a manager to a ping. A manager that begins to serve gets the requests that wait. The signs of
+    /// flows leave here too, so that they need no timer of their own.
     pub fn manager_answered(
         &mut self,
         manager: ManagerId,
@@ -170,6 +181,7 @@ impl Proxy {
         self.offer_pending(now, network);
         self.presence.managers.answered(manager, pong, now);
         self.offer_pending(now, network);
+        self.presence.report_signs(now, network);
     }
 
     /// Sends the requests of a manager to other managers, because its connection broke or could not be opened.
@@ -194,9 +206,10 @@ impl Proxy {
         self.pbxs.handle_timeout(&mut Context { presence: &mut self.presence, now, network });
     }
 
-    /// Records a datagram without a message, which keeps the flow of a phone open too.
-    pub fn handle_datagram(&mut self, from: &Flow, now: Instant) {
+    /// Records a keep-alive, or other data without a message.
+    pub fn handle_sign_of_life(&mut self, from: &Flow, now: Instant) {
         self.presence.record_datagram(from, now);
+        self.presence.record_sign_of_life(from);
     }
 
     /// Answers a keep-alive that is not SIP, such as STUN, unless its source exceeds its rate.
@@ -207,7 +220,7 @@ impl Proxy {
         now: Instant,
         network: &mut dyn Network,
     ) {
-        self.presence.record_datagram(from, now);
+        self.handle_sign_of_life(from, now);
         match self.presence.check_rate(from, now) {
             Admission::Pass => network.respond(from, response),
             _ => network.note(ProxyEvent::Throttled { excess: Excess::Requests, is_answered: false }),
@@ -226,6 +239,7 @@ impl Proxy {
 
     /// Handles the end of a phone's connection. Call [`Proxy::poll_timeout`] afterwards.
     pub fn handle_flow_closed(&mut self, flow: &Flow, now: Instant) {
+        self.presence.record_disconnected(flow, now);
         self.pbxs.handle_flow_closed(flow, now);
     }
 
@@ -316,6 +330,9 @@ impl Proxy {
             return network.note(ProxyEvent::Dropped(DropReason::Malformed));
         }
         let presence = &mut self.presence;
+        if presence.takes_probe_answer(response, from, now) {
+            return;
+        }
         if !self.pbxs.takes_response(response, from, &mut Context { presence, now, network }) {
             presence.return_to_manager(response, from, network);
         }

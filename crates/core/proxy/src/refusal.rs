@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use sip::control::BUSY_CONNECTION;
 use sip::{Fault, Message, Name, ResponseWriter};
 
 use crate::branch;
@@ -40,9 +41,12 @@ pub enum ProxyRefusal {
     /// Its source exceeds a limit. Answered 480: after a 503 a proxy would stop forwarding the requests of all its users.
     #[error("the source exceeds a limit: {0}")]
     Throttled(&'static str, Duration),
-    /// The connection of the flow token is closed (RFC 5626 5.3.1).
-    #[error("the connection of the flow token is closed")]
+    /// The connection of the flow token is closed (RFC 5626 5.3.1), or a balancer sends the phone to another dispatcher.
+    #[error("the flow of the token is not open at this dispatcher")]
     FlowFailed,
+    /// A manager sends the NOTIFY again as the queue shrinks; any other sender after the Retry-After.
+    #[error("the connection has a long queue")]
+    BusyConnection,
     /// No phone is registered for the request.
     #[error("no such phone is registered")]
     NoPhone,
@@ -76,7 +80,7 @@ impl ProxyRefusal {
             ProxyRefusal::Loop => 482,
             ProxyRefusal::ProxyRequire => 420,
             ProxyRefusal::NothingToCancel | ProxyRefusal::UpstreamRemoved => 481,
-            ProxyRefusal::Unavailable(_) => 503,
+            ProxyRefusal::Unavailable(_) | ProxyRefusal::BusyConnection => 503,
             ProxyRefusal::UpstreamSilent => 504,
             ProxyRefusal::Throttled(..)
             | ProxyRefusal::NoTls
@@ -112,6 +116,7 @@ impl ProxyRefusal {
                 response.reason(what).header("Retry-After", wait.as_secs().max(1))
             }
             ProxyRefusal::Unavailable(wait) => response.header("Retry-After", wait.as_secs().max(1)),
+            ProxyRefusal::BusyConnection => response.header("Retry-After", 1).header(BUSY_CONNECTION, "yes"),
             _ => response,
         };
         Some(response.finish())

@@ -40,6 +40,9 @@ pub struct ProxySettings {
     /// A phone on UDP with a registration or subscriptions gets an empty datagram after this time without any; 0: never.
     #[serde(rename = "keepalive_seconds", deserialize_with = "seconds")]
     pub keep_alive: Duration,
+    /// Whether a load balancer chooses the dispatcher for each phone on UDP. NOTIFYs then go only to phones that have sent to this
+    /// dispatcher. That needs `keep_alive`, without which the balancer forgets silent phones anyway.
+    pub behind_balancer: bool,
     /// Whether `wrong_passwords` applies to the requests for an upstream. `None`: only in a cluster that was founded at level 4 or later.
     pub limit_wrong_passwords: Option<bool>,
     /// The wrong passwords for one account from one source.
@@ -196,6 +199,7 @@ impl Default for ProxySettings {
             oversize_udp: OversizePolicy::default(),
             reconnects: true,
             keep_alive: Duration::from_secs(25),
+            behind_balancer: false,
             limit_wrong_passwords: None,
             wrong_passwords: Rate { per_second: 10.0 / 60.0, burst: 10 },
             reverse_proxies: Vec::new(),

@@ -45,6 +45,10 @@ pub enum Capability {
     /// The documents of domains, the connectors and the PBXs are frozen in their groups and move to the catalogue, whose version each
     /// group records.
     Catalogue,
+
+    // Level 5
+    /// A phone is also recognised by its instance, and the subscriptions behind a proxy follow its flow to another dispatcher.
+    Flows,
 }
 
 impl Level {
@@ -84,6 +88,7 @@ impl Capability {
             RequestBranches | Rebalancing | DialogValues => Level::SECOND,
             Watches | CallRulesOnKeys | RemovablePublications | People | LateRefreshes => Level::THIRD,
             TwoClocks | Makers | Admissions | Catalogue => Level::FOURTH,
+            Flows => Level::FIFTH,
         }
     }
 }

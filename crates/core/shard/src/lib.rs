@@ -24,7 +24,7 @@ pub use records::{
     PRESENCE_OF_LINPHONE, Parcel, Presentity, STORED, SharedValues, Source, SourceEvent, SourceEventKind,
     StoredDocument, StoredDocuments, Subscription, SubscriptionId, WatcherStatus,
 };
-pub use routes::{route_flow, route_uri, route_user};
+pub use routes::{dispatcher_route, route_flow, route_uri, route_user};
 pub use state::{
     Applied, BadSnapshot, Effect, Founding, FrozenDocuments, MAX_PART, NodeState, OldName, RecentChanges,
     Shard, ShardSnapshot, account_hash, entry_key, in_parts,

@@ -1,6 +1,19 @@
 //! Reads the routes that dialogs and bindings record.
 
+use std::net::SocketAddr;
+
 use sip::FlowToken;
+
+/// Returns the route that the dispatcher with this inner address records for a flow token.
+pub fn dispatcher_route(token: &str, dispatcher: SocketAddr) -> String {
+    format!("<sip:{token}@{dispatcher};transport=tcp;lr>")
+}
+
+/// Returns the inner address of the dispatcher in a recorded route.
+pub(crate) fn route_dispatcher(route: &str) -> Option<SocketAddr> {
+    let (_, behind_token) = route.split_once('@')?;
+    behind_token.split([';', '>']).next()?.parse().ok()
+}
 
 /// Returns the URI in a Route or Record-Route value.
 pub fn route_uri(value: &[u8]) -> Option<&str> {

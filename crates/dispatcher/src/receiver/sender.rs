@@ -30,6 +30,17 @@ impl Network for Sender<'_> {
         self.0.connections.is_open(connection)
     }
 
+    fn is_busy(&self, flow: &Flow) -> bool {
+        let number = match flow.connection {
+            0 => self
+                .0
+                .outbound_connections
+                .number(ServerAddress { transport: flow.transport, address: flow.remote }),
+            number => Some(number),
+        };
+        number.is_some_and(|number| self.0.connections.is_busy(number))
+    }
+
     fn request_phone_over_tcp(&mut self, to: SocketAddr, request: Bytes) -> Result<(), Unsent> {
         self.copy(None, Transport::Tcp, to, &request);
         let target = ServerAddress { transport: Transport::Tcp, address: to };
@@ -146,6 +157,7 @@ impl Network for Sender<'_> {
                 }
             }
             ProxyEvent::Retried => metrics.retried.increment(1),
+            ProxyEvent::Probed => metrics.probes.increment(1),
             ProxyEvent::TimedOut => metrics.gave_up.increment(1),
             ProxyEvent::Oversize(how) => metrics.oversize(how),
             ProxyEvent::UpstreamAsked(upstream) => {

@@ -38,7 +38,12 @@ impl PhoneListener {
                 receiver.metrics.closed(transport, CloseReason::NoDescriptor);
                 continue;
             }
-            let Some(connection) = receiver.connections.open(remote.ip()) else {
+            let connection = if receiver.is_trusted(remote.ip()) {
+                receiver.connections.open_shared(remote.ip())
+            } else {
+                receiver.connections.open(remote.ip())
+            };
+            let Some(connection) = connection else {
                 receiver.metrics.closed(transport, CloseReason::TooMany);
                 continue;
             };

@@ -109,6 +109,7 @@ impl Phone {
         match frame {
             Frame::Message(framed) => self.receiver.receive_from_phone(framed, &self.flow),
             Frame::KeepAlive => {
+                self.receiver.receive_keep_alive(&self.flow);
                 // If the queue is full there is no answer; the next message to the phone closes its connection.
                 let _ = self.connection.outbox.push(PONG);
                 true

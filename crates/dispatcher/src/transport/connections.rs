@@ -73,9 +73,9 @@ impl Connections {
         self.add(source, self.limits.connection_queue)
     }
 
-    /// Adds a connection that this dispatcher opens. Its queue is larger, because it carries the requests of all phones.
-    pub fn open_outbound(&self, source: IpAddr) -> Option<Connection> {
-        self.add(source, self.limits.link_queue)
+    /// Adds a connection to or from a server. Its queue is larger, because it carries the messages of many phones.
+    pub fn open_shared(&self, source: IpAddr) -> Option<Connection> {
+        self.add(source, self.limits.link_queue.max(self.limits.connection_queue))
     }
 
     fn add(&self, source: IpAddr, queue: usize) -> Option<Connection> {
@@ -131,6 +131,15 @@ impl Connections {
             .open
             .get(&number)
             .is_some_and(|connection| !connection.pending_responses.has_ended())
+    }
+
+    /// Returns whether NOTIFYs must wait for the queue of a connection.
+    pub fn is_busy(&self, number: u64) -> bool {
+        let table = self.table.read();
+        table
+            .open
+            .get(&number)
+            .is_some_and(|connection| connection.outbox.queued() > self.limits.connection_queue / 2)
     }
 
     /// Sends a response. If the queue is full, the connection is closed.

@@ -50,7 +50,7 @@ impl OutboundConnections {
                 sent => return sent,
             }
         }
-        let connection = connections.open_outbound(target.address.ip()).ok_or(Unsent::Full)?;
+        let connection = connections.open_shared(target.address.ip()).ok_or(Unsent::Full)?;
         let number = connection.number;
         connections.send_request(number, bytes)?;
         match self.connect_request.try_send(ConnectRequest { target, host: key.1.clone(), connection }) {
@@ -61,6 +61,11 @@ impl OutboundConnections {
             }
         }
         Ok(())
+    }
+
+    /// Returns the number of the connection to a phone or a proxy.
+    pub fn number(&self, target: ServerAddress) -> Option<u64> {
+        self.open.lock().get(&(target, None)).copied()
     }
 
     /// Returns whether this was a present connection to the target.

@@ -13,11 +13,14 @@
 //! | MESSAGE of a phone | the upstream has authenticated the sender, and has not delivered the message | as to any MESSAGE |
 //! | SUBSCRIBE or INVITE of a phone, with an [`Offer`] | the dispatcher can send it elsewhere | [`Onward`], or as to any request |
 //!
+//! Both sides also send a [`FlowReport`], which has no response and a signature of its own.
+//!
 //! The ping and a phone's SUBSCRIBE or INVITE are not signed. All others are signed with the cluster's secret ([`OwnRequests`]), and
 //! [`Signed`] says what the signature vouches for. Phones never receive a signed request, so they cannot repeat it. Only the requests of
 //! phones have several Vias.
 
 mod bindings;
+mod flows;
 mod vouch;
 
 use std::net::SocketAddr;
@@ -26,6 +29,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 pub use self::bindings::{BindingFinding, StoredBinding};
+pub use self::flows::{BUSY_CONNECTION, FlowReport, FlowSign};
 pub use self::vouch::{PbxVouch, Unvouched, VouchFlaw};
 use crate::{
     Contacts, Edit, Message, Method, Name, NameAddr, RequestWriter, ResponseWriter, Secret, Uri,

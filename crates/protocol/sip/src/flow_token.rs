@@ -7,6 +7,7 @@
 //! Layout: a kind byte (transport, address families), listener, remote, connection if not 0, then 10
 //! bytes of signature; base64url without padding, which a user part carries unescaped.
 
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use base64::Engine;
@@ -15,7 +16,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use crate::secret::Secret;
 use crate::transport::Transport;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FlowToken {
     pub transport: Transport,
     /// The local address that the phone sent to.
@@ -35,12 +36,7 @@ impl FlowToken {
     pub fn seal(&self, key: &Secret) -> String {
         // Two IPv6 addresses with their ports, the connection and the signature.
         let mut token = Vec::with_capacity(64 + SIGNATURE);
-        token.push(self.kind());
-        put_address(&mut token, self.listener);
-        put_address(&mut token, self.remote);
-        if self.connection != 0 {
-            token.extend_from_slice(&self.connection.to_be_bytes());
-        }
+        self.write(&mut token);
         let signature = key.sign(&[&token]);
         token.extend_from_slice(&signature[..SIGNATURE]);
         URL_SAFE_NO_PAD.encode(token)
@@ -84,7 +80,28 @@ impl FlowToken {
             && self.remote.port() == other.remote.port()
     }
 
-    fn of(signed: &[u8]) -> Option<FlowToken> {
+    /// Returns a hash of the address from which the signs of life of this flow come. Over UDP that is the phone's socket at one listener.
+    /// Over connections it is the host, because a proxy that has restarted returns on another connection. The hash is valid only in this process.
+    pub fn way(&self) -> u64 {
+        let mut hasher = DefaultHasher::new();
+        self.remote.ip().to_canonical().hash(&mut hasher);
+        if !self.transport.reliable() {
+            (self.remote.port(), self.listener).hash(&mut hasher);
+        }
+        hasher.finish()
+    }
+
+    /// Appends the part of a token that is signed.
+    pub(crate) fn write(&self, bytes: &mut Vec<u8>) {
+        bytes.push(self.kind());
+        put_address(bytes, self.listener);
+        put_address(bytes, self.remote);
+        if self.connection != 0 {
+            bytes.extend_from_slice(&self.connection.to_be_bytes());
+        }
+    }
+
+    pub(crate) fn of(signed: &[u8]) -> Option<FlowToken> {
         let (&kind, mut rest) = signed.split_first()?;
         let flow = FlowToken {
             transport: *Transport::ALL.get(usize::from(kind & TRANSPORT))?,

@@ -312,6 +312,7 @@ impl Phones {
         while let Some(output) = self.transactions.poll_output() {
             match output {
                 ClientOutput::Retransmit(bytes, _) => again.push(bytes),
+                ClientOutput::Slow(_) => {}
                 ClientOutput::TimedOut(phone) => unanswered.push(phone),
             }
         }

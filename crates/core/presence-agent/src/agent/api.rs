@@ -183,6 +183,20 @@ impl Agent {
         self.notifier.due_notify(now)
     }
 
+    /// Returns the state of the flow of a subscription; `None` if this node does not own it.
+    pub fn flow_state(
+        &self,
+        id: crate::shard::SubscriptionId,
+        now: sip::Instant,
+    ) -> Option<crate::FlowState> {
+        self.notifier.flow_state(id, now)
+    }
+
+    /// Returns the dispatcher of each flow whose phone is not reached, and since when that flow is closed.
+    pub fn unreached_flows(&self) -> impl Iterator<Item = (std::net::SocketAddr, sip::Instant)> {
+        self.notifier.unreached_flows()
+    }
+
     pub fn counts(&self) -> AgentCounts {
         let (owned, dirty) = self.notifier.counts();
         AgentCounts {

@@ -9,6 +9,7 @@ use placement::{GroupId, PresentityKey, Urgency};
 use prost::Message as _;
 use proto::v1;
 use proto::v1::command::Kind;
+use sip::control::FlowReport;
 use sip::{Message, Method};
 
 use super::context;
@@ -31,6 +32,8 @@ pub enum Input {
         main: Option<PresentityKey>,
     },
     Response(Message),
+    /// The same report goes to the agents of all groups.
+    Flows(Arc<FlowReport>),
     Authorisation(Ticket, Authorisation),
     Invalidated(Invalidated),
     Api(ApiTicket, ApiRequest),
@@ -86,7 +89,7 @@ impl Input {
     fn is_probe(&self) -> bool {
         match self {
             Input::Request { message, .. } => message.method() == Method::Options,
-            Input::Api(_, ApiRequest::Counts) => true,
+            Input::Api(_, ApiRequest::Counts) | Input::Flows(_) => true,
             _ => false,
         }
     }
@@ -106,6 +109,7 @@ impl Agent {
         match input {
             Input::Request { link, message, main } => self.handle_request_for(link, message, main, now),
             Input::Response(message) => self.handle_response(&message, now),
+            Input::Flows(report) => self.handle_flows(&report, now),
             Input::Authorisation(ticket, authorisation) => {
                 self.handle_authorisation(ticket, authorisation, now)
             }

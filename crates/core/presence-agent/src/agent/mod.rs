@@ -32,6 +32,7 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 use placement::{PresentityKey, SlotTable};
 use sip::Message;
+use sip::control::{FlowReport, FlowSign};
 
 pub use self::splits::Inheritance;
 use crate::auth::Invalidated;
@@ -54,6 +55,7 @@ use crate::jobs::{JobInput, Jobs};
 use crate::maintenance::{self, Maintenance};
 use crate::mutants::{Mutant, broken};
 use crate::notifier::Notifier;
+use crate::server::quota_wait::QuotaWait;
 use crate::server::responder::Responder;
 use crate::server::senders::Senders;
 use crate::shard::{BadSnapshot, Bound, Shard, ShardSnapshot};
@@ -70,6 +72,7 @@ pub struct Agent {
     // The core.
     responder: Responder,
     senders: Senders,
+    quota_wait: QuotaWait,
     billing: Billing,
     notifier: Notifier,
     maintenance: Maintenance,
@@ -115,6 +118,7 @@ macro_rules! server {
         $crate::server::Server {
             responder: &mut $agent.responder,
             senders: &mut $agent.senders,
+            quota_wait: &mut $agent.quota_wait,
             notifier: &mut $agent.notifier,
             addresses: &mut $agent.addresses,
             calls: &mut $agent.calls,
@@ -137,6 +141,7 @@ impl Agent {
             status: ReplicaStatus::default(),
             responder: Responder::new(config),
             senders: Senders::new(config),
+            quota_wait: QuotaWait::default(),
             billing: Billing::new(config),
             notifier: Notifier::new(&env),
             maintenance: Maintenance::new(now.monotonic),
@@ -187,6 +192,22 @@ impl Agent {
         if !self.notifier.handle_response(cx, response) && !self.jobs.handle_response(cx, response) {
             self.calls.receive(response, now.monotonic);
         }
+        self.finish_input(now);
+    }
+
+    /// Handles the signs of flows at a dispatcher.
+    pub(crate) fn handle_flows(&mut self, report: &FlowReport, now: Now) {
+        let cx = &mut context!(self, now);
+        for (flow, sign) in &report.signs {
+            self.notifier.handle_sign(cx, report.dispatcher, flow, *sign);
+            // A balancer may have chosen another dispatcher for the phone. Only the answer to a probe proves that.
+            if *sign == FlowSign::Answered {
+                self.moved_phones.follow_flow(cx, flow, report.dispatcher);
+            } else if cx.shard.subscriptions_elsewhere(flow, report.dispatcher).next().is_some() {
+                self.notifier.want_probe(report.dispatcher, *flow);
+            }
+        }
+        self.notifier.handle_client_outputs(cx);
         self.finish_input(now);
     }
 
@@ -300,6 +321,7 @@ impl Agent {
             && self.jobs.is_idle()
             && !self.is_opening()
             && self.delayed.is_empty()
+            && self.quota_wait.is_empty()
             && self.catalogue.replies.is_empty()
     }
 

@@ -87,7 +87,10 @@ impl Agent {
                 || self.ownership.is_in_pass()
                 || self.jobs.needs_ticks(&self.shard)
         };
-        !is_settled || self.notifier.needs_ticks() || leading.is_some_and(leader_needs_ticks)
+        !is_settled
+            || self.notifier.needs_ticks()
+            || !self.moved_phones.is_empty()
+            || leading.is_some_and(leader_needs_ticks)
     }
 
     /// Does the periodic work of all parts.
@@ -107,6 +110,7 @@ impl Agent {
         self.billing.tick(cx);
         self.senders.tick(cx);
         server!(self).resume_vouched(cx);
+        server!(self).end_quota_waits(cx);
         self.moved_phones.tick(cx, leading.is_some());
         // Propose expiry only with a lease. Without a majority the phones cannot refresh, and the command would be committed
         // after the outage and remove their state before they can.

@@ -1,20 +1,22 @@
-//! Lets the subscriptions of a phone in all groups follow it to a new flow.
+//! Lets the subscriptions of a phone in all groups follow it to a new flow, and those of a flow to a new dispatcher.
 //!
-//! Only the group of the user sees the REGISTER, and reports the move. Each replica of another group keeps the report until no
+//! A flow moves when its phone has answered the probe of another dispatcher, as after a balancer has lost the first one. All replicas get
+//! that sign. A phone moves when it registers over a new flow. Only the group of the user sees the REGISTER, and reports the move. Each replica of another group keeps the report until no
 //! subscription is left on an old flow, and whichever leads proposes it. If a report is lost, the phone's refreshes do the same.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use placement::PresentityKey;
 use proto::v1;
 use proto::v1::command::Kind;
-use sip::Instant;
+use sip::{FlowToken, Instant};
 
 use crate::context::pending::Waiting;
 use crate::context::{Context, Outbox};
 use crate::exchange::FeedUpdate;
-use crate::shard::{Shard, route_flow};
+use crate::shard::{Shard, dispatcher_route, route_flow};
 
 /// The latest move of each phone, by user.
 #[derive(Clone, Debug, Default)]
@@ -29,17 +31,20 @@ struct Move {
 
 /// The most phones of a user, and the most old routes of a phone. A user has at most half as many bindings.
 const MAX_MOVES: usize = 32;
-const USERS_PER_TICK: usize = 256;
+/// The subscriptions of one flow that move with one sign. A proxy with more sends further signs.
+const MOVED_PER_SIGN: usize = 10_000;
+const USERS_PER_TICK: usize = 1_024;
 const PROPOSE_AGAIN: Duration = Duration::from_secs(1);
 
 impl MovedPhones {
     /// A move that continues an earlier one replaces it.
     fn add(&mut self, v1::MovePhone { user, old_routes, route }: v1::MovePhone) {
         let moves = self.0.entry(PresentityKey::restored(&user)).or_default();
-        let earlier = moves.extract_if(.., |earlier| old_routes.contains(&earlier.route));
+        let old_flows: Vec<_> = old_routes.iter().map(|old| route_flow(old)).collect();
+        let earlier = moves.extract_if(.., |earlier| old_flows.contains(&route_flow(&earlier.route)));
         let mut all: Vec<_> = earlier.flat_map(|earlier| earlier.old_routes).collect();
+        all.retain(|old| !old_flows.contains(&route_flow(old)));
         all.extend(old_routes);
-        all.retain(|old| route_flow(old) != route_flow(&route));
         all.truncate(MAX_MOVES);
         moves.insert(0, Move { old_routes: all, route, propose_at: Instant(0) });
         moves.truncate(MAX_MOVES);
@@ -52,11 +57,33 @@ impl MovedPhones {
         }
     }
 
+    /// Adds the moves for a flow whose phone has answered the probe of `dispatcher`.
+    pub fn follow_flow(&mut self, cx: &mut Context<'_>, flow: &FlowToken, dispatcher: SocketAddr) {
+        let elsewhere = cx.shard.subscriptions_elsewhere(flow, dispatcher).take(MOVED_PER_SIGN);
+        let users: BTreeSet<_> = elsewhere.map(|subscription| subscription.dialog.watcher()).collect();
+        if users.is_empty() {
+            return;
+        }
+        let route = dispatcher_route(&flow.seal(&cx.keys.flow), dispatcher);
+        for user in users {
+            self.add(v1::MovePhone {
+                user: user.to_owned(),
+                old_routes: vec![route.clone()],
+                route: route.clone(),
+            });
+        }
+        cx.outbox.tick_now();
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     pub fn tick(&mut self, cx: &mut Context<'_>, leads: bool) {
         let now = cx.now.monotonic;
         let first: Vec<_> = std::iter::from_fn(|| self.0.pop_first()).take(USERS_PER_TICK).collect();
         for (user, mut moves) in first {
-            moves.retain(|moved| !cx.shard.moved_dialogs(&moved.command(&user)).is_empty());
+            moves.retain(|moved| cx.shard.would_move(&moved.command(&user)));
             for moved in &mut moves {
                 if leads && cx.now.has_lease() && moved.propose_at <= now {
                     moved.propose_at = now + PROPOSE_AGAIN;
@@ -87,10 +114,8 @@ pub(crate) fn publish(outbox: &mut Outbox, moved: v1::MovePhone) {
 
 #[cfg(test)]
 mod tests {
-    use std::net::SocketAddr;
-
     use placement::GroupId;
-    use sip::{FlowToken, Transport};
+    use sip::Transport;
 
     use super::*;
     use crate::agent::testing::{Manager, config, now};

@@ -136,7 +136,7 @@ impl VoicemailLamps {
                 ClientOutput::Retransmit(bytes, sent) if cx.now.has_lease() => {
                     cx.outbox.push(AgentOutput::Send { next_hop: sent.next_hop, bytes });
                 }
-                ClientOutput::Retransmit(..) => {}
+                ClientOutput::Retransmit(..) | ClientOutput::Slow(_) => {}
                 ClientOutput::TimedOut(sent) => users.push(self.complete(sent, 408, cx)),
             }
         }

@@ -1,30 +1,34 @@
 //! The delivery state of the watchers that this node owns. Local, never replicated.
 //!
 //! A subscription is *dirty* while its watcher has not accepted the newest state. Each dialog has at most one
-//! NOTIFY in flight, and the next one has the newest state. After a failure the subscription stays dirty; the
-//! NOTIFY is retried after a delay, at the next change, and when the watcher refreshes.
+//! NOTIFY in flight, and the next one has the newest state. After a failure the subscription stays dirty, and the NOTIFY is sent again
+//! at the next change, when the watcher refreshes, and when its flow retries or opens (`flows`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::ops::Bound;
+use std::ops::{Bound, RangeInclusive};
 use std::sync::Arc;
 use std::time::Duration;
 
 use presence::position::Position;
 use sip::Instant;
 
+use crate::notifier::flows::{ClosedFlows, FlowId, Repeats, Windows, back_off};
 use crate::notifier::send_queue::SendQueue;
 use crate::shard::{Subscription, SubscriptionId};
 use crate::values::next_hop::NextHop;
 
-/// Call [`Self::own`] for each owned subscription, and [`Self::wake`] when its state changes or its retry is due
-/// ([`Self::take_retries`]). For each subscription from [`Self::next_in_queue`] call [`Self::start`], send the NOTIFY,
-/// and report its result with [`Self::delivered`], [`Self::failed`] or [`Self::unreachable`].
+/// Call [`Self::own`] for each owned subscription, and [`Self::wake`] when its state changes, and [`Self::handle_timeout`] when it
+/// is due. For each subscription from [`Self::next_in_queue`] that its flow [`Self::admits`], call
+/// [`Self::start`], send the NOTIFY, and report its result with [`Self::delivered`], [`Self::failed`] or [`Self::slow_down`].
 #[derive(Debug, Default)]
 pub(crate) struct Deliveries {
     owned: BTreeMap<SubscriptionId, Delivery>,
     /// Subscriptions ready to send.
     queue: SendQueue,
+    windows: Windows,
+    pub(super) closed: ClosedFlows,
+    /// The subscriptions that wait for a time of their own, and not for their flow.
     retries: BTreeSet<(Instant, SubscriptionId)>,
     dirty: BTreeSet<SubscriptionId>,
 
@@ -49,11 +53,23 @@ struct Delivery {
     sent: u16,
     /// The place in [`Deliveries::next_hops`], derived from the route set of this epoch at the first NOTIFY.
     hop: Option<u8>,
+    /// Derived like `hop`.
+    flow: Option<FlowId>,
+    /// When the first NOTIFY after the last failure was accepted, in seconds of the monotonic clock; 0: none was.
+    accepted_since: u32,
     in_flight: Option<Box<InFlight>>,
     failures: Option<Box<Failures>>,
-    queued: bool,
+    turn: Turn,
     /// The watcher may lack something that no position shows.
     is_stale: bool,
+}
+
+/// Where a subscription waits to send. A queue may also have outdated entries, which this value reveals.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Turn {
+    None,
+    InQueue,
+    InWindow,
 }
 
 /// What a watcher has accepted.
@@ -68,12 +84,27 @@ pub(crate) struct Accepted {
 
 /// A NOTIFY without a response yet.
 #[derive(Clone, Debug)]
-struct InFlight {
+pub(super) struct InFlight {
     position: Position,
     /// The hash of its document, or 0.
     document: u64,
     /// The branch of its client transaction.
-    branch: Arc<str>,
+    pub branch: Arc<str>,
+    pub flow: FlowId,
+    /// The size in bytes if it is a NOTIFY of a list, which could be smaller; else 0.
+    pub list_size: usize,
+    /// It has left the window of its flow.
+    is_slow: bool,
+}
+
+/// The flow of a subscription, for operators.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct FlowState {
+    pub is_open: bool,
+    /// For how long it is open or closed; `None` if this manager has sent nothing over it.
+    pub lasted: Option<Duration>,
+    /// The watcher lacks the newest state.
+    pub is_due: bool,
 }
 
 /// Failures since the last accepted NOTIFY.
@@ -85,8 +116,8 @@ struct Failures {
     retry_at: Option<Instant>,
     /// The watcher asked for a delay: changes wait for the retry too.
     holds_changes: bool,
-    /// The dialog was reported unreachable once. The second report ends the subscription.
-    was_unreachable: bool,
+    /// When a proxy first reported the dialog as unreachable.
+    unreachable_since: Option<Instant>,
 }
 
 /// How to continue with a subscription that is ready to send.
@@ -106,8 +137,10 @@ pub(crate) enum NextNotify {
 }
 
 impl Deliveries {
-    pub const FIRST_RETRY: Duration = Duration::from_secs(32);
-    const LAST_RETRY: Duration = Duration::from_secs(600);
+    /// The longest Retry-After that a watcher gets.
+    const MAX_PAUSE: Duration = Duration::from_secs(600);
+    /// A proxy that reports a dialog as unreachable may be restarting. The subscription ends if the reports last this long.
+    const UNREACHABLE: Duration = Duration::from_secs(30);
     const SKIPPED_EPOCHS: u32 = 8;
     /// Above: the next hops are forgotten and derived again.
     const MAX_NEXT_HOPS: usize = 256;
@@ -122,12 +155,19 @@ impl Deliveries {
             version: 0,
             sent: 0,
             hop: None,
+            flow: None,
+            accepted_since: 0,
             in_flight: None,
             failures: None,
-            queued: false,
+            turn: Turn::None,
             is_stale: false,
         };
         let delivery = self.owned.entry(id).or_insert(fresh);
+        // After a request, or on another flow, the subscription need not wait any longer.
+        if delivery.turn == Turn::InWindow {
+            delivery.turn = Turn::InQueue;
+            self.queue.push(id);
+        }
         if delivery.epoch == epoch {
             return None;
         }
@@ -137,9 +177,12 @@ impl Deliveries {
         delivery.sent = 0;
         delivery.hop = None;
         if let Some(failures) = &mut delivery.failures {
-            failures.was_unreachable = false;
+            failures.unreachable_since = None;
         }
-        delivery.in_flight.take().map(|sent| sent.branch)
+        if let Some(flow) = delivery.flow.take() {
+            self.closed.remove(flow, id);
+        }
+        self.end_flight(id, false).map(|sent| sent.branch)
     }
 
     /// Returns whether the versions of the documents go on by one in this epoch, because this node has sent all earlier ones.
@@ -169,13 +212,17 @@ impl Deliveries {
 
     /// Removes a subscription. Returns the branch of its NOTIFY in flight.
     pub fn disown(&mut self, id: SubscriptionId) -> Option<Arc<str>> {
+        let sent = self.end_flight(id, false);
         let delivery = self.owned.remove(&id)?;
+        if let Some(flow) = delivery.flow {
+            self.closed.remove(flow, id);
+        }
         if let Some(at) = delivery.failures.and_then(|failures| failures.retry_at) {
             self.retries.remove(&(at, id));
         }
         self.dirty.remove(&id);
         self.skipped.remove(&id);
-        delivery.in_flight.map(|sent| sent.branch)
+        sent.map(|sent| sent.branch)
     }
 
     /// Handles a 500, which also means that the watcher has seen a higher CSeq (RFC 3261 section 12.2.2): the data of the managers
@@ -220,19 +267,17 @@ impl Deliveries {
         }
         self.moved = true;
         self.dirty.insert(id);
-        // After one failure a change is sent at once, because the datagram may just have been lost. After more it
-        // waits for the retry, so that unreachable watchers do not use up the client transactions.
         if let Some(failures) = &mut delivery.failures
             && let Some(at) = failures.retry_at
         {
-            if failures.count > 1 || failures.holds_changes {
+            if failures.holds_changes {
                 return;
             }
             failures.retry_at = None;
             self.retries.remove(&(at, id));
         }
-        if delivery.in_flight.is_none() && !delivery.queued {
-            delivery.queued = true;
+        if delivery.in_flight.is_none() && delivery.turn == Turn::None {
+            delivery.turn = Turn::InQueue;
             self.queue.push(id);
         }
     }
@@ -255,13 +300,14 @@ impl Deliveries {
 
     /// Returns whether subscriptions wait in the queue.
     pub fn is_queued(&self) -> bool {
-        self.queue.has_next()
+        self.queue.has_next() || self.windows.has_ready()
     }
 
+    /// Returns the next subscription. Those that have waited for their window come last, so that each phone gets its first NOTIFYs soon.
     pub fn next_in_queue(&mut self) -> Option<SubscriptionId> {
-        while let Some(id) = self.queue.pop() {
-            if let Some(delivery) = self.owned.get_mut(&id).filter(|delivery| delivery.queued) {
-                delivery.queued = false;
+        while let Some(id) = self.queue.pop().or_else(|| self.windows.next_waiting()) {
+            if let Some(delivery) = self.owned.get_mut(&id).filter(|delivery| delivery.turn != Turn::None) {
+                delivery.turn = Turn::None;
                 return Some(id);
             }
         }
@@ -279,7 +325,8 @@ impl Deliveries {
     pub fn waits_since(&self) -> Option<Instant> {
         // The queue keeps the subscriptions that another manager has taken over. They may be many, so return early if none is left.
         self.dirty.first()?;
-        self.queue.waits_since(|id| self.owned.get(&id).is_some_and(|delivery| delivery.queued))
+        self.queue
+            .waits_since(|id| self.owned.get(&id).is_some_and(|delivery| delivery.turn == Turn::InQueue))
     }
 
     /// Returns the next hops that take no NOTIFYs at present.
@@ -299,11 +346,28 @@ impl Deliveries {
             && let Some(hop) = delivery.hop.map(|place| self.next_hops[usize::from(place)]).or_else(of_dialog)
             && self.queue.lagging.contains(&hop.address)
         {
-            delivery.queued = true;
+            delivery.turn = Turn::InQueue;
             self.queue.defer(id, hop.address);
             return true;
         }
         false
+    }
+
+    /// Returns whether the flow of a subscription from [`Self::next_in_queue`] has room; otherwise the subscription waits for that.
+    /// `of_dialog` is called only if the flow is not stored. For `is_answer` see [`Windows::admits`].
+    pub fn admits(
+        &mut self,
+        id: SubscriptionId,
+        of_dialog: impl FnOnce() -> FlowId,
+        is_answer: bool,
+    ) -> bool {
+        let Some(delivery) = self.owned.get_mut(&id) else { return false };
+        let flow = *delivery.flow.get_or_insert_with(of_dialog);
+        let has_room = self.windows.admits(flow, id, is_answer);
+        if !has_room {
+            delivery.turn = Turn::InWindow;
+        }
+        has_room
     }
 
     /// Returns what the watcher has accepted; `None` while a NOTIFY is in flight.
@@ -332,6 +396,7 @@ impl Deliveries {
         branch: &Arc<str>,
     ) -> Option<NextNotify> {
         let delivery = self.owned.get_mut(&id).filter(|delivery| delivery.in_flight.is_none())?;
+        let flow = delivery.flow?;
         if delivery.epoch >= Subscription::EPOCHS {
             return Some(NextNotify::DialogUsedUp);
         }
@@ -343,7 +408,11 @@ impl Deliveries {
         (delivery.version, delivery.is_stale) = (version + u32::from(has_body), false);
         // Until the response arrives, the watcher may have either document.
         delivery.document = 0;
-        delivery.in_flight = Some(Box::new(InFlight { position, document, branch: branch.clone() }));
+        let branch = branch.clone();
+        delivery.in_flight =
+            Some(Box::new(InFlight { position, document, branch, flow, list_size: 0, is_slow: false }));
+        self.windows.enter(flow);
+        self.closed.remove(flow, id);
         let hop = delivery.hop.map(|place| self.next_hops[usize::from(place)]);
         Some(NextNotify::Send {
             cseq: delivery.epoch << Subscription::CSEQ_BITS | u32::from(delivery.sent),
@@ -366,11 +435,36 @@ impl Deliveries {
         self.owned.get_mut(&id).into_iter().for_each(|delivery| delivery.hop = u8::try_from(place).ok());
     }
 
-    /// Handles an accepted NOTIFY, or one that need not be repeated.
-    pub fn delivered(&mut self, id: SubscriptionId, due: Position) {
+    /// Records the size of the NOTIFY in flight of a list.
+    pub fn set_list_size(&mut self, id: SubscriptionId, size: usize) {
+        if let Some(sent) = self.owned.get_mut(&id).and_then(|delivery| delivery.in_flight.as_mut()) {
+            sent.list_size = size;
+        }
+    }
+
+    pub(super) fn in_flight(&self, id: SubscriptionId) -> Option<&InFlight> {
+        self.owned.get(&id)?.in_flight.as_deref()
+    }
+
+    /// Handles a NOTIFY that has had no response for longer than a phone needs.
+    pub fn slow(&mut self, id: SubscriptionId, now: Instant) {
+        let sent = self.owned.get_mut(&id).and_then(|delivery| delivery.in_flight.as_mut());
+        if let Some(sent) = sent.filter(|sent| !sent.is_slow) {
+            sent.is_slow = true;
+            self.windows.leave(sent.flow, false);
+            self.closed.add_slow(sent.flow, id, now);
+        }
+    }
+
+    /// Handles an accepted NOTIFY.
+    pub fn delivered(&mut self, id: SubscriptionId, due: Position, now: Instant) {
+        let sent = self.end_flight(id, true);
         let Some(delivery) = self.owned.get_mut(&id) else { return };
         self.skipped.remove(&id);
-        if let Some(sent) = delivery.in_flight.take() {
+        if delivery.accepted_since == 0 {
+            delivery.accepted_since = (now.0 / 1_000).max(1) as u32;
+        }
+        if let Some(sent) = sent {
             delivery.delivered = delivery.delivered.max(sent.position);
             delivery.document = sent.document;
         }
@@ -381,6 +475,33 @@ impl Deliveries {
         } else {
             self.wake(id, due);
         }
+    }
+
+    /// Opens flows, and queues their failed subscriptions. Returns the subscriptions whose NOTIFYs are slow.
+    pub fn open(&mut self, flows: RangeInclusive<FlowId>) -> Vec<SubscriptionId> {
+        let Repeats { slow, failed } = self.closed.open(flows);
+        failed.into_iter().for_each(|id| self.retry(id));
+        slow
+    }
+
+    /// Does the same for one failed subscription of each flow, after a sign of life. The flows stay closed.
+    pub fn try_early(&mut self, flows: RangeInclusive<FlowId>) -> Vec<SubscriptionId> {
+        let Repeats { slow, failed } = self.closed.try_early(flows);
+        failed.into_iter().for_each(|id| self.retry(id));
+        slow
+    }
+
+    /// Returns `None` if this node does not own the subscription.
+    pub fn flow_state(&self, id: SubscriptionId, now: Instant) -> Option<FlowState> {
+        let delivery = self.owned.get(&id)?;
+        let closed_since = delivery.flow.and_then(|flow| self.closed.closed_since(flow));
+        let accepted_since =
+            Some(Instant(u64::from(delivery.accepted_since) * 1_000)).filter(|since| since.0 > 0);
+        Some(FlowState {
+            is_open: closed_since.is_none(),
+            lasted: closed_since.or(accepted_since).map(|since| now - since),
+            is_due: self.dirty.contains(&id),
+        })
     }
 
     /// Describes the last NOTIFY for operators; `None` if this node does not own the subscription.
@@ -399,8 +520,13 @@ impl Deliveries {
 
     /// Records the status with which the last NOTIFY failed.
     pub fn note_failure(&mut self, id: SubscriptionId, status: u16) {
-        if let Some(failures) = self.owned.get_mut(&id).and_then(|delivery| delivery.failures.as_mut()) {
+        let Some(delivery) = self.owned.get_mut(&id) else { return };
+        if let Some(failures) = &mut delivery.failures {
             failures.status = status;
+        }
+        if let Some(flow) = delivery.flow {
+            let dispatcher = delivery.hop.map(|place| self.next_hops[usize::from(place)].address);
+            self.closed.set_unreached(flow, dispatcher.filter(|_| matches!(status, 408 | 430)));
         }
     }
 
@@ -416,88 +542,116 @@ impl Deliveries {
         in_flight.is_some_and(|sent| *sent.branch == *branch)
     }
 
-    /// Handles a NOTIFY that was refused or timed out. If the state changed meanwhile, the new state is sent at
-    /// once, else the NOTIFY is retried after a delay that doubles. `pause` is the Retry-After of the watcher,
-    /// which changes do not shorten.
+    /// Handles a NOTIFY that was refused or timed out. If the state changed meanwhile, the new state is sent at once; otherwise the flow
+    /// retries. `pause` is the Retry-After of the watcher, which neither changes nor the flow shorten.
     pub fn failed(&mut self, id: SubscriptionId, due: Position, pause: Option<Duration>, now: Instant) {
+        let tried = self.end_flight(id, false).map(|sent| sent.position);
         let Some(delivery) = self.owned.get_mut(&id) else { return };
-        let tried = delivery.in_flight.take().map(|sent| sent.position);
         let has_changed = std::mem::replace(&mut delivery.is_stale, true);
+        delivery.accepted_since = 0;
         let failures = delivery.failures.get_or_insert_default();
         failures.count += 1;
         failures.holds_changes = pause.is_some();
-        if failures.count == 1 && pause.is_none() && tried.is_some_and(|tried| due > tried || has_changed) {
-            self.wake(id, due);
+        if let (None, Some(flow)) = (pause, delivery.flow) {
+            self.closed.add_failed(flow, id, now);
+            if tried.is_some_and(|tried| due > tried || has_changed) {
+                self.wake(id, due);
+            }
             return;
         }
-        let doubled = Self::FIRST_RETRY * (1 << (failures.count - 1).min(8));
-        let wait = match pause {
-            Some(pause) if failures.count == 1 => pause,
-            pause => doubled.max(pause.unwrap_or_default()),
+        // Back off from a watcher that asks for short pauses again and again.
+        let shortest = if failures.count == 1 && pause.is_some() {
+            Duration::ZERO
+        } else {
+            back_off(failures.count - 1)
         };
-        let at = now + wait.min(Self::LAST_RETRY);
-        failures.retry_at = Some(at);
+        let at = now + pause.unwrap_or_default().clamp(shortest, Self::MAX_PAUSE);
+        if let Some(earlier) = failures.retry_at.replace(at) {
+            self.retries.remove(&(earlier, id));
+        }
         self.retries.insert((at, id));
+    }
+
+    /// Handles a NOTIFY that the dispatcher has refused, because the connection has a long queue.
+    pub fn slow_down(&mut self, id: SubscriptionId, now: Instant) {
+        let Some(sent) = self.end_flight(id, false) else { return };
+        self.windows.slow_down(sent.flow, id, now);
+        if let Some(delivery) = self.owned.get_mut(&id) {
+            delivery.is_stale = true;
+            delivery.turn = Turn::InWindow;
+        }
     }
 
     /// Retries all NOTIFYs to the dispatcher at `next_hop`, a thousand per second, because it is connected again.
     /// Returns the branches of those in flight.
     pub fn retry_all(&mut self, next_hop: SocketAddr, now: Instant) -> Vec<Arc<str>> {
-        let mut abandoned = Vec::new();
-        let mut waits = 0;
-        for (id, delivery) in &mut self.owned {
-            let retry_at = delivery.failures.as_ref().and_then(|failures| failures.retry_at);
-            let is_waiting = retry_at.is_some() || delivery.in_flight.is_some();
+        let is_concerned = |delivery: &Delivery| {
+            let is_waiting = delivery.failures.is_some() || delivery.in_flight.is_some();
             // Without a stored next hop it may be this one.
-            if !is_waiting
-                || delivery.hop.is_some_and(|place| self.next_hops[usize::from(place)].address != next_hop)
-            {
-                continue;
-            }
-            abandoned.extend(delivery.in_flight.take().map(|sent| sent.branch));
+            is_waiting
+                && delivery.hop.is_none_or(|place| self.next_hops[usize::from(place)].address == next_hop)
+        };
+        let concerned = self.owned.iter().filter(|(_, delivery)| is_concerned(delivery));
+        let concerned: Vec<_> = concerned.map(|(id, _)| *id).collect();
+        let mut abandoned = Vec::new();
+        for (waits, id) in (0..).zip(concerned) {
+            abandoned.extend(self.end_flight(id, false).map(|sent| sent.branch));
+            let Some(delivery) = self.owned.get_mut(&id) else { continue };
             delivery.is_stale = true;
-            retry_at.map(|at| self.retries.remove(&(at, *id)));
             let at = now + Duration::from_millis(waits);
-            waits += 1;
-            delivery.failures = Some(Box::new(Failures { retry_at: Some(at), ..Failures::default() }));
-            self.retries.insert((at, *id));
+            let earlier =
+                delivery.failures.replace(Box::new(Failures { retry_at: Some(at), ..Failures::default() }));
+            if let Some(earlier) = earlier.and_then(|failures| failures.retry_at) {
+                self.retries.remove(&(earlier, id));
+            }
+            self.retries.insert((at, id));
         }
         abandoned
     }
 
-    /// Handles a report that the dialog is unreachable. Returns whether this is the second one in a row; otherwise
-    /// the NOTIFY is retried after `pause`.
-    pub fn unreachable(&mut self, id: SubscriptionId, due: Position, pause: Duration, now: Instant) -> bool {
+    /// Handles a report that the dialog is unreachable. Returns whether such reports have lasted too long; otherwise the flow retries.
+    pub fn unreachable(&mut self, id: SubscriptionId, due: Position, now: Instant) -> bool {
         let Some(delivery) = self.owned.get_mut(&id) else { return false };
-        if std::mem::replace(&mut delivery.failures.get_or_insert_default().was_unreachable, true) {
+        let since = *delivery.failures.get_or_insert_default().unreachable_since.get_or_insert(now);
+        if now - since >= Self::UNREACHABLE {
             return true;
         }
-        self.failed(id, due, Some(pause), now);
+        self.failed(id, due, None, now);
         false
     }
 
-    /// Returns the subscriptions whose retry is due.
-    pub fn take_retries(&mut self, now: Instant) -> Vec<SubscriptionId> {
-        let later = self.retries.split_off(&(Instant(now.0 + 1), SubscriptionId(0)));
-        let due = std::mem::replace(&mut self.retries, later);
-        let due: Vec<_> = due.into_iter().map(|(_, id)| id).collect();
-        for id in &due {
-            if let Some(delivery) = self.owned.get_mut(id)
-                && let Some(failures) = &mut delivery.failures
-            {
+    /// Queues the subscriptions whose retry or round is due.
+    pub fn handle_timeout(&mut self, now: Instant) {
+        while let Some(&(_, id)) = self.retries.first().filter(|(at, _)| *at <= now) {
+            self.retries.pop_first();
+            if let Some(failures) = self.owned.get_mut(&id).and_then(|delivery| delivery.failures.as_mut()) {
                 failures.retry_at = None;
             }
+            self.retry(id);
         }
-        due
+        for id in self.closed.take_retries(now, |flow| self.windows.is_sending(flow)) {
+            self.retry(id);
+        }
+        for id in self.windows.take_round(now) {
+            self.queue.push(id);
+        }
     }
 
-    pub fn next_retry(&self) -> Option<Instant> {
-        self.retries.first().map(|(at, _)| *at)
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        let own = self.retries.first().map(|(at, _)| *at);
+        [own, self.closed.next_retry(), self.windows.next_round()].into_iter().flatten().min()
     }
 
     pub fn awaits_retry(&self, id: SubscriptionId) -> bool {
         let failures = self.owned.get(&id).and_then(|delivery| delivery.failures.as_ref());
         failures.is_some_and(|failures| failures.retry_at.is_some())
+    }
+
+    /// Returns whether a NOTIFY was sent and not accepted.
+    pub fn is_unaccepted(&self, id: SubscriptionId) -> bool {
+        self.owned
+            .get(&id)
+            .is_some_and(|delivery| delivery.in_flight.is_some() || delivery.failures.is_some())
     }
 
     /// Returns the subscriptions whose watchers lack the newest state.
@@ -520,6 +674,22 @@ impl Deliveries {
 
     pub fn len(&self) -> usize {
         self.owned.len()
+    }
+
+    /// Queues a subscription after a failure, unless a later NOTIFY has made up for it. Each failure leaves the subscription stale.
+    fn retry(&mut self, id: SubscriptionId) {
+        self.wake(id, Position::default());
+    }
+
+    /// Takes the NOTIFY in flight from its subscription and from its flow.
+    fn end_flight(&mut self, id: SubscriptionId, is_accepted: bool) -> Option<Box<InFlight>> {
+        let sent = self.owned.get_mut(&id)?.in_flight.take()?;
+        if sent.is_slow {
+            self.closed.remove(sent.flow, id);
+        } else {
+            self.windows.leave(sent.flow, is_accepted);
+        }
+        Some(sent)
     }
 }
 

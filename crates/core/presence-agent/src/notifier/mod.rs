@@ -2,6 +2,9 @@
 
 pub(crate) mod deliveries;
 mod entry_times;
+mod flow_signs;
+mod flows;
+mod leftovers;
 pub(crate) mod lists;
 pub(crate) mod notify;
 pub(crate) mod pacing;
@@ -25,9 +28,12 @@ use crate::requests::subscribe::Condition;
 use crate::subscription_log::log_subscription;
 use crate::values::disposition::Disposition;
 use crate::values::next_hop::NextHop;
-use deliveries::Deliveries;
+use deliveries::{Deliveries, FlowState};
 use document_kinds::DocumentKind;
 use entry_times::EntryTimes;
+use flow_signs::WantedProbes;
+use flows::SizeLimits;
+use leftovers::Leftovers;
 use lists::Lists;
 use pacing::Pacing;
 use partial_documents::PartialDocuments;
@@ -39,6 +45,7 @@ use presence::time::Timestamp;
 use proto::v1;
 use proto::v1::command::Kind;
 pub(crate) use recheck_queue::{OpenRechecks, RecheckQueue};
+use sip::control::BUSY_CONNECTION;
 use sip::transaction::{ClientOutput, ClientTransactions, Completed};
 use sip::{Instant, Message};
 pub(crate) use watchers::ListWatchers;
@@ -54,6 +61,9 @@ pub(crate) struct Notifier {
     /// See [`crate::Agent::allow_notifies`].
     allowance: usize,
     deliveries: Deliveries,
+    sizes: SizeLimits,
+    probes: WantedProbes,
+    leftovers: Leftovers,
     /// The last subscription that a scan has checked, while it runs; see [`Notifier::scan`].
     scan: Option<Option<SubscriptionId>>,
     /// The subscriptions that the scan takes out of turn, because their watchers may wait for a NOTIFY.
@@ -106,6 +116,9 @@ impl Notifier {
             clients: ClientTransactions::new(env.config.limits.client_transactions),
             allowance: usize::MAX,
             deliveries: Deliveries::default(),
+            sizes: SizeLimits::default(),
+            probes: WantedProbes::default(),
+            leftovers: Leftovers::default(),
             scan: None,
             scanned_first: BTreeSet::new(),
             rules_walk: None,
@@ -122,7 +135,7 @@ impl Notifier {
 
     pub fn poll_timeout(&self) -> Option<Instant> {
         let scan = self.scan.map(|_| Instant(0));
-        [scan, self.clients.poll_timeout(), self.deliveries.next_retry(), self.pacing.next()]
+        [scan, self.clients.poll_timeout(), self.deliveries.poll_timeout(), self.pacing.next()]
             .into_iter()
             .flatten()
             .min()
@@ -146,6 +159,15 @@ impl Notifier {
     /// Returns the age of the oldest NOTIFY that waits for the lease, a dispatcher or a free transaction.
     pub fn due_notify(&self, now: Instant) -> Duration {
         self.deliveries.waits_since().map_or(Duration::ZERO, |since| now - since)
+    }
+
+    pub fn flow_state(&self, id: SubscriptionId, now: Instant) -> Option<FlowState> {
+        self.deliveries.flow_state(id, now)
+    }
+
+    /// Returns the dispatcher of each flow whose phone is not reached, and since when that flow is closed.
+    pub fn unreached_flows(&self) -> impl Iterator<Item = (SocketAddr, Instant)> {
+        self.deliveries.closed.unreached()
     }
 
     /// Returns the lists, for the answers of billing and the messages of other groups.
@@ -239,6 +261,7 @@ impl Notifier {
         self.peers.retain(id, |_| false);
         self.conditions.remove(&id);
         self.pacing.disown(id);
+        self.leftovers.remove(id);
         self.partials.forget(id);
         if let Some(branch) = self.deliveries.disown(id) {
             self.clients.abandon(&branch);
@@ -252,10 +275,22 @@ impl Notifier {
             return self.peers.handle_response(cx, response);
         };
         let pause = retry_after.map(|seconds| Duration::from_secs(seconds.into()));
-        if let (NotifyTarget::Subscription { id, .. }, 200..300) = (&tag, status) {
-            self.pacing.update(cx, *id, response);
+        match (&tag, status) {
+            (NotifyTarget::Subscription { id, .. }, 200..300) => self.pacing.update(cx, *id, response),
+            (NotifyTarget::Subscription { id, .. }, 503) if response.extension(BUSY_CONNECTION).is_some() => {
+                log_subscription!(
+                    cx.shard.subscription(*id),
+                    cause = "the connection has a long queue",
+                    "Withheld a NOTIFY"
+                );
+                self.deliveries.slow_down(*id, cx.now.monotonic);
+                return true;
+            }
+            _ => {}
         }
         self.handle_notify_result(cx, tag, status, pause);
+        // The response may have opened a flow with slow NOTIFYs.
+        self.handle_client_outputs(cx);
         true
     }
 
@@ -263,9 +298,7 @@ impl Notifier {
         self.continue_scan(cx);
         self.clients.handle_timeout(cx.now.monotonic);
         self.handle_client_outputs(cx);
-        for id in self.deliveries.take_retries(cx.now.monotonic) {
-            self.wake(cx, id);
-        }
+        self.deliveries.handle_timeout(cx.now.monotonic);
         self.run_pacing(cx);
     }
 
@@ -275,6 +308,7 @@ impl Notifier {
             || self.lists.needs_ticks()
             || self.peers.has_watches()
             || !self.rechecks.is_empty()
+            || !self.leftovers.is_empty()
     }
 
     /// Does the periodic work, once this node has booted.
@@ -283,6 +317,7 @@ impl Notifier {
         self.lists.tick(cx);
         self.peers.tick(cx);
         self.request_rechecks(cx);
+        self.end_checks(cx);
     }
 
     /// Handles an effect of a command, once this node has booted.
@@ -314,6 +349,7 @@ impl Notifier {
             }
             Effect::SubscriptionStateSet(id) => self.handle_state_set(cx, id),
             Effect::SubscriptionEnded(id) => self.disown(id),
+            Effect::MayBeLeftover(id) => self.check_leftover(cx, id),
             Effect::SubscriptionMoved { id, to, .. } if to == cx.config.node => self.handle_gained(cx, id),
             Effect::SubscriptionMoved { id, from, .. } if from == cx.config.node => self.hand_over(cx, id),
             _ => {}
@@ -329,7 +365,7 @@ impl Notifier {
         }
     }
 
-    /// Sends the retransmissions of client transactions and handles their time-outs.
+    /// Sends the retransmissions of client transactions and the wanted probes, and handles time-outs.
     pub fn handle_client_outputs(&mut self, cx: &mut Context<'_>) {
         while self.allowance > 0
             && let Some(output) = self.clients.poll_output()
@@ -350,9 +386,12 @@ impl Notifier {
                         cx.outbox.push(AgentOutput::Send { next_hop, bytes });
                     }
                 }
+                ClientOutput::Slow(&NotifyTarget::Subscription { id, .. }) => self.handle_slow(cx, id),
+                ClientOutput::Slow(NotifyTarget::Fetch { .. }) => {}
                 ClientOutput::TimedOut(tag) => self.handle_notify_result(cx, tag, 408, None),
             }
         }
+        self.request_probes(cx);
     }
 
     /// Takes over every subscription owned according to the shard: after a start or a snapshot.
@@ -465,7 +504,7 @@ impl Notifier {
         } else if self.deliveries.accepted(id).is_none() {
             Some("the previous NOTIFY has no response yet")
         } else if self.deliveries.awaits_retry(id) {
-            Some("the previous NOTIFY has failed, and its retry is not due")
+            Some("the watcher has asked for a pause")
         } else if !cx.now.has_lease() {
             Some("this manager has no lease: it lacks a majority, log entries or the newest catalogue")
         } else if !self.clients.has_room() {
@@ -541,18 +580,31 @@ impl Notifier {
         };
         let has_ended = subscription.ended.is_some();
         let now = cx.now.monotonic;
+        // The phone is there, so the other NOTIFYs of its flow need not wait. A refusal opens no flow: two subscriptions that are
+        // refused would wake each other without end.
+        let flow = self.deliveries.in_flight(id).map(|sent| sent.flow);
+        let opened = flow.filter(|_| matches!(disposition, Disposition::Delivered | Disposition::Unknown));
+        if matches!(status, 400 | 408 | 413 | 513) {
+            self.lower_size(cx, id);
+        }
+        if let Some(flow) = opened {
+            self.deliveries.closed.remove(flow, id);
+            self.open_flow(flow);
+        }
+        let was_checked = opened.is_some() && self.leftovers.remove(id);
         let ends = match disposition {
             Disposition::Delivered => {
-                self.deliveries.delivered(id, due);
+                self.deliveries.delivered(id, due, now);
                 return self.lists.handle_delivered(id);
             }
             // The first NOTIFY may have overtaken the 200, so the phone does not know the dialog yet. Only a second 481 ends
             // it.
-            Disposition::Unknown if !has_ended && self.deliveries.is_first(id) => {
-                self.deliveries.unreachable(id, due, RETRY_AFTER_FIRST_481, now)
+            Disposition::Unknown if !has_ended && !was_checked && self.deliveries.is_first(id) => {
+                self.deliveries.failed(id, due, Some(RETRY_AFTER_FIRST_481), now);
+                false
             }
             Disposition::Unknown | Disposition::Unsupported => true,
-            Disposition::Unreachable => self.deliveries.unreachable(id, due, Deliveries::FIRST_RETRY, now),
+            Disposition::Unreachable => self.deliveries.unreachable(id, due, now),
             Disposition::Offline if cx.config.settings.end_on_timeout => true,
             Disposition::Offline | Disposition::Failed => {
                 if status == 500 && pause.is_none() && self.deliveries.skips_epoch(id) {
@@ -566,7 +618,6 @@ impl Notifier {
             }
         };
         self.deliveries.note_failure(id, status);
-        self.lists.handle_failed(id, status);
         if ends {
             self.propose_end(cx, id, epoch, "its NOTIFYs fail");
         }

@@ -10,6 +10,7 @@ use proto::v1;
 use proto::v1::command::Kind;
 
 use super::deliveries::NextNotify;
+use super::flows::FlowId;
 use super::lists::Readiness;
 use super::notify::{Body, Notify, renewed_flow};
 use super::{Notifier, NotifyTarget, is_of_peer, watch};
@@ -192,6 +193,9 @@ impl Notifier {
         if !is_forced && rates.is_some_and(|rates| self.pacing.holds(id, rates, cx.now.monotonic)) {
             return withheld("the watcher has asked for a lower rate");
         }
+        if !self.deliveries.admits(id, || FlowId::of(dialog), is_forced) {
+            return withheld("the flow has too many NOTIFYs without a response");
+        }
         let content = match self.content(cx, id, subscription, is_forced) {
             Ok(Content::Document(shown)) if !is_forced && shown.hash == watcher.document => {
                 withheld("the watcher has this document");
@@ -366,8 +370,12 @@ impl Notifier {
             }
             Content::Document(shown) => (shown.hash, whole(shown)),
             Content::List => {
-                let body =
-                    self.lists.compose(cx, id, notify.version, matches!(target, NotifyTarget::Fetch { .. }));
+                let mut sizes = self.sizes.of(FlowId::of(dialog), hop.reliable, cx.now.monotonic);
+                // No other NOTIFY follows that of a fetch.
+                if let NotifyTarget::Fetch { .. } = target {
+                    sizes.usual = sizes.max;
+                }
+                let body = self.lists.compose(cx, id, notify.version, sizes);
                 (body.as_ref().map_or(0, |body| body.document.hash), body)
             }
         };
@@ -380,6 +388,9 @@ impl Notifier {
             tag,
             body.as_ref(),
         );
+        if dialog.is_list() && body.is_some() {
+            self.deliveries.set_list_size(id, bytes.len());
+        }
         let started = self
             .clients
             .start(notify.branch.clone(), bytes.clone(), hop.reliable, target, cx.now.monotonic)

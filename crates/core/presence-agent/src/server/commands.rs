@@ -173,6 +173,9 @@ impl Server<'_> {
             "such a request is handled again"
         );
         match (intent, outcome) {
+            (Intent::Subscribe(subscribe), Outcome::Refused(refusal @ CommandRefusal::QuotaUsedUp(_))) => {
+                self.refuse_at_quota(cx, client, subscribe, refusal)
+            }
             (_, Outcome::Refused(refusal)) => self.responder.refuse(cx, client, &Refusal::Command(refusal)),
             (Intent::Publish(_), Outcome::Published { tag, lifetime }) => {
                 let to_tag = cx.keys.tags.response_tag(client.id.key);

@@ -14,6 +14,7 @@ mod commands;
 pub(crate) mod deferral;
 pub(crate) mod limits;
 mod parsing;
+pub(crate) mod quota_wait;
 mod repeats;
 mod reports;
 pub(crate) mod responder;
@@ -38,6 +39,7 @@ use crate::notifier::Notifier;
 use crate::requests::client_request::ClientRequest;
 use crate::requests::common::{is_reliable, phone_via, presentity, sender, slot_of_request};
 use crate::requests::responses::{self, Refusal};
+use crate::server::quota_wait::QuotaWait;
 use crate::server::responder::Responder;
 use crate::server::senders::Senders;
 use crate::shard::{Bound, Level};
@@ -47,6 +49,7 @@ use crate::values::LinkId;
 pub(crate) struct Server<'a> {
     pub responder: &'a mut Responder,
     pub senders: &'a mut Senders,
+    pub quota_wait: &'a mut QuotaWait,
     pub notifier: &'a mut Notifier,
     pub addresses: &'a mut Addresses,
     pub calls: &'a mut Calls,

@@ -32,6 +32,7 @@ impl<K: Clone + Ord> Subscriber<K> {
                         cx.outbox.push(AgentOutput::Send { next_hop: dialog.dispatcher, bytes });
                     }
                 }
+                ClientOutput::Slow(_) => {}
                 ClientOutput::TimedOut(number) => self.handle_silence(number, now),
             }
         }

@@ -7,7 +7,6 @@
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Disposition {
-    /// Accepted, or refused because of its content (513): the next state may be accepted.
     Delivered,
     /// The phone has no such subscription.
     Unknown,
@@ -26,8 +25,6 @@ impl Disposition {
     pub fn of(status: u16, has_retry_after: bool) -> Disposition {
         match status {
             200..=299 => Disposition::Delivered,
-            // The message is too large for its transport (RFC 3261 section 21.5.14).
-            513 => Disposition::Delivered,
             481 => Disposition::Unknown,
             405 | 489 | 501 => Disposition::Unsupported,
             _ if has_retry_after => Disposition::Failed,

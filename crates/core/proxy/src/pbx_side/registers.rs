@@ -44,6 +44,7 @@ impl PbxSide {
             None => forward::without_via(response),
         };
         cx.respond(phone, bytes);
+        cx.presence.record_accepted(response, phone, now);
         if let Some(asked) = &asked {
             let lifetime = asked.lifetime(response);
             if let Some(flow) = udp_flow(&asked.flow).filter(|_| !lifetime.is_zero()) {

@@ -6,10 +6,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use sip::{Instant, Message, Method, Transport};
 
+use super::flow_signs::BALANCED_FLOW;
 use super::{PresenceSide, udp_flow};
 use crate::deliver::PhoneDelivery;
 use crate::local_addresses::Flow;
-use crate::network::{DropReason, Network, ProxyEvent, Unsent};
+use crate::network::{DropReason, Network, ProxyEvent, Queue, Unsent, full};
 use crate::oversize::{self, OversizePolicy};
 use crate::refusal::ProxyRefusal;
 use crate::{forward, local_addresses};
@@ -24,8 +25,13 @@ impl PresenceSide {
         network: &mut dyn Network,
     ) -> Result<(), ProxyRefusal> {
         let manager = hidden_manager(request, source);
-        let delivery = self.deliverer.request(request, manager, &self.local)?;
-        self.keep_flow_of_subscription(request, &delivery.to, now);
+        let mut delivery = self.deliverer.request(request, manager, &self.local)?;
+        if request.method() == Method::Notify {
+            self.keep_flow_of_subscription(request, &delivery.to, now)?;
+            if let Some(connection) = self.newer_connection(request, &delivery.to, network) {
+                delivery.to.connection = connection;
+            }
+        }
         self.deliver(request, delivery, now, network)
     }
 
@@ -57,6 +63,7 @@ impl PresenceSide {
             // After a failed connection the sender's retransmission also comes here, or a phone without TCP would never get the request.
             Some(_) => network.note(ProxyEvent::Oversize(OversizePolicy::Send)),
         }
+        check_queue(request, &to, network)?;
         match network.request_phone(&to, bytes.clone()) {
             Ok(()) => Ok(()),
             Err(Unsent::Gone) if to.transport == Transport::Tcp && self.settings.reconnects => {
@@ -124,7 +131,31 @@ impl PresenceSide {
             && let Some(flow) = udp_flow(from)
         {
             self.kept_flows.received(flow, now);
+            if self.settings.behind_balancer && self.kept_flows.has(flow) {
+                self.kept_flows.used(flow, BALANCED_FLOW, now);
+            }
         }
+    }
+
+    /// Records the connection of a request if it is that of a trusted peer.
+    pub fn record_proxy_connection(&mut self, from: &Flow) {
+        if from.transport.reliable() && self.forwarder.is_trusted(from.remote.ip()) {
+            self.proxy_connections.insert((from.remote.ip(), from.transport, from.connection));
+        }
+    }
+
+    /// Returns the newest connection of a trusted proxy whose connection `to` has ended, as after a restart of the proxy (RFC 5923).
+    fn newer_connection(&self, request: &Message, to: &Flow, network: &dyn Network) -> Option<u64> {
+        if !to.transport.reliable() || self.proxy_connections.is_empty() || network.is_open(to.connection) {
+            return None;
+        }
+        // Without a further Route the connection ended at the phone itself, or at a balancer. Another connection from that address
+        // would be that of another phone.
+        self.forwarder.has_next_route(request, &self.local).then_some(())?;
+        let host = to.remote.ip();
+        let mut of_host =
+            self.proxy_connections.range((host, to.transport, 0)..=(host, to.transport, u64::MAX));
+        of_host.next_back().map(|(.., connection)| *connection)
     }
 
     /// Opens a connection to a phone or proxy that has closed its own (RFC 3261 18.1.1).
@@ -145,23 +176,42 @@ impl PresenceSide {
         if !is_same_host || is_closed_port || self.oversize.was_unreachable(next, oversize::RESTART, now) {
             return Err(ProxyRefusal::FlowFailed);
         }
+        check_queue(request, &Flow { remote: next, connection: 0, ..*to }, network)?;
         network.request_phone_over_tcp(next, bytes).map_err(|_| ProxyRefusal::FlowFailed)
     }
 
     /// Keeps the flow of a NOTIFY open until its subscription expires. Otherwise a NAT would forget the flow, and drop later NOTIFYs.
-    fn keep_flow_of_subscription(&mut self, request: &Message, to: &Flow, now: Instant) {
-        if !self.keeps_flows() || request.method() != Method::Notify {
-            return;
+    fn keep_flow_of_subscription(
+        &mut self,
+        notify: &Message,
+        to: &Flow,
+        now: Instant,
+    ) -> Result<(), ProxyRefusal> {
+        let Some(flow) = udp_flow(to).filter(|_| self.keeps_flows()) else { return Ok(()) };
+        // The balancer has no path for a phone that has not sent here. The datagram would leave from another address, which the phone's NAT
+        // drops, and its entry in the connection tracking would change the phone's port when the balancer later chooses this dispatcher.
+        if self.settings.behind_balancer && !self.kept_flows.has(flow) {
+            return Err(ProxyRefusal::FlowFailed);
         }
-        let expires = request.subscription_state().ok().flatten().and_then(|state| state.expires);
-        if let (Some(flow), Some(expires)) = (udp_flow(to), expires) {
+        if let Some(expires) = notify.subscription_state().ok().flatten().and_then(|state| state.expires) {
             self.kept_flows.used(flow, Duration::from_secs(expires.into()), now);
         }
+        Ok(())
     }
 
     fn keeps_flows(&self) -> bool {
         !self.settings.keep_alive.is_zero()
     }
+}
+
+/// Refuses a NOTIFY for a connection with a long queue, so that its sender slows down. Otherwise a burst would fill the queue and close the
+/// connection, which thousands of phones may share. Calls and responses still find room.
+fn check_queue(request: &Message, to: &Flow, network: &mut dyn Network) -> Result<(), ProxyRefusal> {
+    if to.transport.reliable() && request.method() == Method::Notify && network.is_busy(to) {
+        full(network, Queue::Notifies, 1);
+        return Err(ProxyRefusal::BusyConnection);
+    }
+    Ok(())
 }
 
 /// Returns the address and the branch of the manager, which are hidden from the phone; `None` if the request has further Vias.

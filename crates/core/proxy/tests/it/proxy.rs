@@ -38,7 +38,7 @@ fn a_flow_gets_a_keep_alive_only_after_25_s_without_any_datagram() {
     let datagrams: [(&str, Send); 3] = [
         ("a message", |proxy, sent, now| proxy.handle_phone_message(&parse(SUBSCRIBE), &phone(), now, sent)),
         ("STUN", |proxy, sent, now| proxy.handle_keep_alive(&phone(), Bytes::from_static(b"1"), now, sent)),
-        ("an empty line", |proxy, _, now| proxy.handle_datagram(&phone(), now)),
+        ("an empty line", |proxy, _, now| proxy.handle_sign_of_life(&phone(), now)),
     ];
     for (name, send) in datagrams {
         let (mut proxy, mut sent) = (proxy(), Sent::default());

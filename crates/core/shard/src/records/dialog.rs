@@ -195,13 +195,15 @@ impl Dialog {
         Some((made, routes, shared))
     }
 
-    /// Returns the dialog with these routes of a dispatcher. `None` if there are proxies behind it, or the result is too long.
+    /// Returns whether there are proxies between the dispatcher and the phone.
+    pub(crate) fn has_proxies(&self) -> bool {
+        self.route_set().count() > Self::OWN_ROUTES
+    }
+
+    /// Returns the dialog with these routes of a dispatcher. `None` if it has no routes of a dispatcher, or the result is too long.
     pub(crate) fn through(&self, routes: [&str; Self::OWN_ROUTES]) -> Option<Dialog> {
         let mut fields = self.fields();
-        if fields.route_set.len() != Self::OWN_ROUTES {
-            return None;
-        }
-        fields.route_set = routes.into_iter().collect();
+        fields.route_set.get_mut(..Self::OWN_ROUTES)?.copy_from_slice(&routes);
         let routes = Arc::new(Routes::new(&fields.route_set));
         Dialog::made_of(&fields, routes, self.shared.clone(), self.numbers, self.is_by_alias)
     }
@@ -362,7 +364,8 @@ impl Dialog {
         self.at(self.ends.remote_target, FROM, self.ends.local_party)
     }
 
-    fn remote_party(&self) -> &str {
+    /// Returns the URI in From of the SUBSCRIBE.
+    pub fn remote_party(&self) -> &str {
         self.at(self.ends.local_tag, TO, self.ends.remote_party)
     }
 

@@ -5,18 +5,20 @@ mod division;
 mod paged_set;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::net::SocketAddr;
 
 use placement::{NodeId, PresentityKey, Slot};
 use presence::position::Position;
 use presence::repeat::IdempotencyKey;
 use presence::time::Timestamp;
-use sip::SourceNetwork;
+use sip::{FlowToken, SourceNetwork};
 
 use self::paged_set::PagedSet;
 use super::Shard;
 use crate::records::presentity::{IndexChange, RecordCounts};
 use crate::records::{Subscription, SubscriptionId};
-use crate::routes::route_flow;
+use crate::routes::{route_dispatcher, route_flow};
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Indexes {
@@ -31,6 +33,8 @@ pub(super) struct Indexes {
     vouched: Tally<PresentityKey>,
     /// The number of live subscriptions per source address, according to the flow in their first route.
     sources: Tally<SourceNetwork>,
+    /// The live subscriptions over UDP, by [`udp_key`] of their first route.
+    udp_flows: PagedSet<(u64, SubscriptionId)>,
     records: RecordCounts,
     /// Subscriptions that have ended but are still stored.
     ended: usize,
@@ -84,8 +88,16 @@ impl Indexes {
         let before = before.and_then(first_route);
         let after = after.and_then(first_route);
         if before != after {
-            let network = |route| route_flow(route).map(|flow| SourceNetwork::of(flow.remote.ip()));
-            self.sources.replace(before.and_then(network), after.and_then(network));
+            let [before, after] =
+                [before, after].map(|route| route.and_then(|route| Some((route_flow(route)?, route))));
+            let network = |(flow, _): (FlowToken, _)| SourceNetwork::of(flow.remote.ip());
+            self.sources.replace(before.map(network), after.map(network));
+            if let Some(key) = before.and_then(|(flow, route)| udp_key(&flow, route_dispatcher(route)?)) {
+                self.udp_flows.remove(&(key, id));
+            }
+            if let Some(key) = after.and_then(|(flow, route)| udp_key(&flow, route_dispatcher(route)?)) {
+                self.udp_flows.insert((key, id));
+            }
         }
     }
 
@@ -118,6 +130,10 @@ impl Indexes {
 
     pub fn vouched_watchers(&self) -> impl Iterator<Item = &PresentityKey> {
         self.vouched.0.keys()
+    }
+
+    pub fn live_of(&self, watcher: &str) -> impl Iterator<Item = SubscriptionId> {
+        self.watchers.of(watcher)
     }
 
     pub fn waiting_of(&self, watcher: &str) -> impl Iterator<Item = SubscriptionId> {
@@ -218,6 +234,19 @@ impl Domains {
 /// Returns the first route of a live subscription.
 fn first_route(subscription: &Subscription) -> Option<&str> {
     subscription.dialog.route_set().next().filter(|_| subscription.is_live())
+}
+
+/// The bits of a [`udp_key`] that stand for the dispatcher.
+const DISPATCHER_BITS: u64 = (1 << 24) - 1;
+
+/// Returns a hash of a flow over UDP in the high bits, and one of its dispatcher in the low bits. So the subscriptions of a flow
+/// are neighbours in the index, and those at one dispatcher can be skipped at once, although a proxy may bring 100,000.
+fn udp_key(flow: &FlowToken, dispatcher: SocketAddr) -> Option<u64> {
+    if flow.transport.reliable() {
+        return None;
+    }
+    let of_dispatcher = BuildHasherDefault::<DefaultHasher>::default().hash_one(dispatcher);
+    Some(flow.way() & !DISPATCHER_BITS | of_dispatcher & DISPATCHER_BITS)
 }
 
 /// Counts by key; a key with count 0 is removed.
@@ -415,6 +444,26 @@ impl Shard {
     /// Returns the number of live subscriptions over flows from a source address.
     pub fn subscriptions_from(&self, network: SourceNetwork) -> usize {
         self.indexes.sources.0.get(&network).copied().unwrap_or(0)
+    }
+
+    /// Returns the live subscriptions over a UDP flow whose routes name another dispatcher. Rarely the result has subscriptions
+    /// of another flow with the same hash.
+    pub fn subscriptions_elsewhere(
+        &self,
+        flow: &FlowToken,
+        dispatcher: SocketAddr,
+    ) -> impl Iterator<Item = &Subscription> {
+        let ranges = udp_key(flow, dispatcher).into_iter().flat_map(|here| {
+            [
+                here & !DISPATCHER_BITS..here,
+                here.saturating_add(1)..(here | DISPATCHER_BITS).saturating_add(1),
+            ]
+        });
+        let entries = ranges.flat_map(|keys| {
+            let from = self.indexes.udp_flows.iter_from((keys.start, SubscriptionId(0)));
+            from.take_while(move |(key, _)| keys.contains(key))
+        });
+        entries.filter_map(|(_, id)| Some(&**self.subscription(*id)?))
     }
 
     /// Returns the live subscriptions of a watcher at all owners.

@@ -117,6 +117,8 @@ pub enum Effect {
     OnBoards(Vec<PresentityKey>),
     NotifyDue(SubscriptionId),
     SubscriptionEnded(SubscriptionId),
+    /// A duplicate of this subscription was refused by the quota of the account.
+    MayBeLeftover(SubscriptionId),
     /// Billing changed its decision.
     SubscriptionStateSet(SubscriptionId),
     /// The recorded watches of a list have changed.

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use mutants::{Mutant, broken};
-use placement::PresentityKey;
+use placement::{PresentityKey, Slot};
 use presence::entity_tag::EntityTag;
 use presence::position::Position;
-use presence::registration::Binding;
+use presence::registration::{Binding, Bindings};
 use presence::repeat::RequestId;
 use presence::time::Lifetime;
 use proto::v1;
@@ -66,8 +66,19 @@ impl Shard {
         if is_fetch && (before.is_some() || state.find_tombstone(&asked).is_some()) {
             return Applied::done();
         }
+        let at_quota = is_quota_used_up.then(|| dialog.clone());
         let applied = state.subscribe(id, &subscribe, dialog, is_quota_used_up, self.level, moment);
         let after = state.subscriptions.get(&id).cloned();
+        if let (Outcome::Refused(CommandRefusal::QuotaUsedUp(_)), Some(refused)) =
+            (&applied.outcome, at_quota)
+        {
+            let earlier = self.subscriptions_like(
+                refused.watcher(),
+                &PresentityKey::restored(refused.presentity()),
+                refused.event(),
+            );
+            return Applied { effects: earlier.into_iter().map(Effect::MayBeLeftover).collect(), ..applied };
+        }
         self.indexes.subscription_changed(id, before.as_deref(), after.as_deref());
         if is_fetch {
             // A later fetch may replace this record while copies of this request still arrive. Without a tombstone they
@@ -87,6 +98,25 @@ impl Shard {
             self.add_tombstone(id.slot(), old.superseded(), EntityTag::default(), moment);
         }
         applied
+    }
+
+    /// Returns the live subscriptions of which a new one with these values is a duplicate. A phone that has restarted leaves such
+    /// subscriptions behind, and another phone of the user may have them too.
+    pub fn subscriptions_like(
+        &self,
+        watcher: &str,
+        presentity: &PresentityKey,
+        event: &str,
+    ) -> Vec<SubscriptionId> {
+        let is_like = |other: &SubscriptionId| {
+            self.subscription(*other).map(|other| &other.dialog).is_some_and(|dialog| {
+                (dialog.watcher(), dialog.presentity(), dialog.event())
+                    == (watcher, presentity.as_str(), event)
+            })
+        };
+        let slot = Slot::of(presentity);
+        let in_slot = self.indexes.live_of(watcher).filter(|other| other.slot() == slot);
+        in_slot.filter(is_like).take(Bindings::MAX).collect()
     }
 
     /// Ends a subscription without a last NOTIFY, because its owner cannot notify the watcher.
@@ -209,8 +239,8 @@ impl Shard {
         }
     }
 
-    /// Returns the flows that a phone uses no more, and the route of its present one, if this REGISTER changes its flow. A phone
-    /// registers with one Call-ID. Phones behind a proxy share a flow.
+    /// Returns the flows that a phone uses no more, and the route of its present one, if this REGISTER changes its flow. Phones behind a
+    /// proxy share a flow.
     pub(super) fn changed_flow(
         &self,
         user: &PresentityKey,
@@ -222,8 +252,7 @@ impl Shard {
             register.bindings.iter().find(|new| new.expires > 0).filter(|_| !bindings.knows(request))?;
         // Follow only a route with one hop. The proxies choose the order of further hops, so the dialog's new route would be unknown.
         let present = route_flow(&new.route).filter(|_| !new.route.contains(','))?;
-        let is_of_phone =
-            |binding: &&Binding| binding.call_id == register.call_id && binding.reg_id == new.reg_id;
+        let is_of_phone = |binding: &&Binding| self.is_same_phone(binding, &register.call_id, new);
         let others = bindings.iter().filter(|binding| !is_of_phone(binding));
         let used: Vec<_> = others.filter_map(|binding| route_flow(&binding.route)).chain([present]).collect();
         let is_left =
@@ -237,14 +266,35 @@ impl Shard {
         })
     }
 
-    /// Returns the subscriptions of a phone that are still on an old flow, each with its dialog over the new one.
-    pub fn moved_dialogs(&self, phone: &v1::MovePhone) -> Vec<(SubscriptionId, Dialog)> {
+    /// A phone is known by the Call-ID of its registration or by its instance. Two values of `reg-id` are two flows that a phone keeps at
+    /// the same time (RFC 5626 section 4.2.1), but pjsip leaves the parameter out when it registers again.
+    fn is_same_phone(&self, known: &Binding, call_id: &str, new: &v1::Binding) -> bool {
+        if !self.level.has(Capability::Flows) {
+            return known.call_id == call_id && known.reg_id == new.reg_id;
+        }
+        let has_same_instance = !new.instance.is_empty() && known.instance == new.instance;
+        let is_further_flow = known.reg_id != new.reg_id && known.reg_id != 0 && new.reg_id != 0;
+        (known.call_id == call_id || has_same_instance) && !is_further_flow
+    }
+
+    /// Returns whether [`v1::MovePhone`] would change the route of a subscription.
+    pub fn would_move(&self, phone: &v1::MovePhone) -> bool {
+        let first_route = |id| self.subscription(id)?.dialog.route_set().next();
+        self.moved_dialogs(phone).iter().any(|(id, _)| first_route(*id) != Some(&phone.route))
+    }
+
+    /// Returns the subscriptions of a phone that are on an old flow, each with its dialog over the new one.
+    fn moved_dialogs(&self, phone: &v1::MovePhone) -> Vec<(SubscriptionId, Dialog)> {
         let Some(present) = route_flow(&phone.route) else { return Vec::new() };
         let listener = format!("<sip:{};lr>", present.listener);
         let old: Vec<_> = phone.old_routes.iter().filter_map(|route| route_flow(route)).collect();
         let moved = |id| {
             let dialog = &self.subscription(id)?.dialog;
-            dialog.route_set().next().and_then(route_flow).filter(|flow| old.contains(flow))?;
+            let flow = dialog.route_set().next().and_then(route_flow).filter(|flow| old.contains(flow))?;
+            // If only the dispatcher changes, the proxies behind it are known to stay.
+            if dialog.has_proxies() && !(flow == present && self.level.has(Capability::Flows)) {
+                return None;
+            }
             Some((id, dialog.through([phone.route.as_str(), &listener])?))
         };
         self.subscriptions_of(&phone.user).filter_map(moved).collect()

@@ -51,6 +51,7 @@ struct Timer {
 
 enum Due<T> {
     Retransmit(Arc<str>),
+    Slow(Arc<str>),
     TimedOut(T),
 }
 
@@ -68,6 +69,8 @@ pub struct Completed<T> {
 pub enum ClientOutput<'a, T> {
     /// Send these bytes again, over the same flow.
     Retransmit(Bytes, &'a T),
+    /// No final response within [`SLOW`]. The transaction goes on.
+    Slow(&'a T),
     /// No final response in time. Handle it as a 408 (RFC 3261 §8.1.3.1).
     TimedOut(T),
 }
@@ -141,6 +144,13 @@ impl<T> ClientTransactions<T> {
         Some(transaction.tag)
     }
 
+    /// Sends a request over UDP once more, before its timer.
+    pub fn retransmit(&mut self, branch: &Arc<str>) {
+        if self.live.get(branch).is_some_and(|transaction| transaction.pause.is_some()) {
+            self.outputs.push_back(Due::Retransmit(branch.clone()));
+        }
+    }
+
     pub fn poll_timeout(&self) -> Option<Instant> {
         self.timers.first_key_value().map(|(timer, _)| timer.at)
     }
@@ -158,7 +168,8 @@ impl<T> ClientTransactions<T> {
             match self.outputs.pop_front()? {
                 Due::TimedOut(tag) => return Some(ClientOutput::TimedOut(tag)),
                 // The request may have been answered since.
-                Due::Retransmit(branch) if !self.live.contains_key(&branch) => {}
+                Due::Retransmit(branch) | Due::Slow(branch) if !self.live.contains_key(&branch) => {}
+                Due::Slow(branch) => return Some(ClientOutput::Slow(&self.live.get(&branch)?.tag)),
                 Due::Retransmit(branch) => {
                     let transaction = self.live.get(&branch)?;
                     return Some(ClientOutput::Retransmit(transaction.request.clone(), &transaction.tag));
@@ -171,6 +182,11 @@ impl<T> ClientTransactions<T> {
     pub fn has_room(&self) -> bool {
         let counted = self.live.len() - self.slow + self.slow.div_ceil(SLOW_IN_ROOM);
         counted < self.capacity
+    }
+
+    /// Returns whether slow transactions take more than half of the room.
+    pub fn has_many_slow(&self) -> bool {
+        self.slow / SLOW_IN_ROOM > self.capacity / 2
     }
 
     pub fn len(&self) -> usize {
@@ -190,6 +206,7 @@ impl<T> ClientTransactions<T> {
         if !transaction.is_slow && now + (TRANSACTION_LIFETIME - SLOW) >= transaction.gives_up_at {
             transaction.is_slow = true;
             self.slow += 1;
+            self.outputs.push_back(Due::Slow(branch.clone()));
         }
         transaction.timer.at = transaction.gives_up_at;
         if let Some(pause) = transaction.pause {
@@ -202,7 +219,7 @@ impl<T> ClientTransactions<T> {
 }
 
 /// Longer than a peer needs that is there. Then Timer E has fired twice.
-const SLOW: Duration = Duration::from_millis(1_500);
+pub const SLOW: Duration = Duration::from_millis(1_500);
 /// Slow transactions that take the room of one.
 const SLOW_IN_ROOM: usize = 4;
 
@@ -248,6 +265,7 @@ mod tests {
                         assert_eq!((bytes, *tag), (notify(), "watcher"));
                         sent.push(since_start);
                     }
+                    ClientOutput::Slow(_) => assert_eq!(now - START, SLOW),
                     ClientOutput::TimedOut(tag) => {
                         assert_eq!(tag, "watcher");
                         gave_up = Some(since_start);
@@ -339,6 +357,7 @@ mod tests {
 
         transactions.handle_timeout(Instant(START.0 + 20_000));
 
+        assert_eq!(transactions.poll_output(), Some(ClientOutput::Slow(&"watcher")));
         assert!(matches!(transactions.poll_output(), Some(ClientOutput::Retransmit(..))));
         assert_eq!(transactions.poll_output(), None);
         assert_eq!(transactions.poll_timeout(), Some(Instant(START.0 + 21_000)));

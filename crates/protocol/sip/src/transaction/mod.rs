@@ -10,7 +10,7 @@ mod stored_responses;
 
 use std::time::Duration;
 
-pub use client::{ClientOutput, ClientTransactions, Completed};
+pub use client::{ClientOutput, ClientTransactions, Completed, SLOW};
 pub use key::TransactionKey;
 pub use server::{Received, ServerTransactions};
 

@@ -1,11 +1,13 @@
 //! Reads the connection of a dispatcher: passes each message to its group, and records the dispatcher's address and listeners.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use metrics::counter;
 use presence_agent::exchange::RoutedRequest;
 use presence_agent::{LinkId, driver};
 use router::UnexpectedInput;
-use sip::control::UdpListeners;
+use sip::control::{FlowReport, UdpListeners};
 use sip::{Frame, Framed, Message, StreamFramer, Uri, Via};
 use tls::ReadHalf;
 use tokio::io::AsyncReadExt;
@@ -65,6 +67,9 @@ impl Links {
         if self.0.awaited.deliver(&message) {
             return;
         }
+        if let Some(report) = FlowReport::of(&message, &self.0.flow_key) {
+            return self.pass_to_all_groups(report);
+        }
         let Some(receiver) = self.0.demux.route(&message) else {
             return note_dropped(UnexpectedInput::UnknownGroup);
         };
@@ -88,6 +93,15 @@ impl Links {
         if let Err(TrySendError::Full(input)) = driver.inputs.try_send(input) {
             counter!(FULL, "bound" => "inputs").increment(1);
             let _ = driver.inputs.send(input).await;
+        }
+    }
+
+    /// A phone may have subscriptions in any group.
+    fn pass_to_all_groups(&self, report: FlowReport) {
+        let report = Arc::new(report);
+        for driver in self.0.demux.drivers() {
+            // A group whose queue is full must not delay the others. It gets the next sign of each phone.
+            let _ = driver.inputs.try_send(DriverInput::Agent(driver::Input::Flows(report.clone())));
         }
     }
 

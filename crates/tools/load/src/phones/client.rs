@@ -125,6 +125,7 @@ impl Client {
                     tally.retransmitted_requests += 1;
                     self.outbox.push_back((attempt.request.user.flow, request));
                 }
+                ClientOutput::Slow(_) => {}
                 ClientOutput::TimedOut(attempt) => timed_out.push(attempt.job),
             }
         }

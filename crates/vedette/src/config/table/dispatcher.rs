@@ -92,6 +92,10 @@ pub const SETTINGS: &[Setting] = rows! {
     /// The interval of inactivity after which a phone on UDP that is registered or subscribes gets an empty datagram (CRLF), so that NATs and
     /// firewalls keep its flow open. An idle WebSocket gets a ping. 0 turns it off.
     "dispatcher.keepalive_seconds": Time(TimeUnit::Seconds), default("25");
+    /// Whether a load balancer spreads phones on UDP over dispatchers that advertise its address, as a Kubernetes Service does. A dispatcher
+    /// then sends NOTIFYs only to phones that have sent to it, because other datagrams would leave from another address. When a dispatcher
+    /// stops, the lamps of its phones follow their next keep-alives. Has no effect if `keepalive_seconds` is 0.
+    "dispatcher.behind_balancer": Switch, default("false");
     /// Load balancers, as addresses or networks, that begin each connection (TCP, TLS, WebSocket) with a PROXY protocol header, version 2.
     /// Limits, Via and logs then use the phone's address. Connections from these sources without the header are refused, and so are
     /// connections from other sources with it.

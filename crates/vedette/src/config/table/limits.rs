@@ -95,7 +95,8 @@ limits! {
     /// raised to the hard limit.
     /// Metric: vedette_dispatcher_connections_closed_total{reason="no_descriptor"}.
     reserved_descriptors: usize => dispatcher.reserved_descriptors, default("256");
-    /// Queued bytes to one connection: it is closed, because the phone reads too slowly.
+    /// Queued bytes to one connection: it is closed, because the phone reads too slowly. From half of this size on, NOTIFYs wait at their
+    /// managers. The connection of a trusted peer carries many phones, and is closed only at 4 MiB.
     /// Metric: vedette_dispatcher_connections_closed_total{reason="slow_reader"}.
     connection_queue: Size => dispatcher.connection_queue, default(r#""256KiB""#), floor(4 << 10), not_zero();
     /// Queued bytes to all connections: those with a queue are closed when more is added.
@@ -187,7 +188,8 @@ limits! {
     /// Stored answers for retransmissions, per group: 503.
     /// Metric: vedette_manager_full_total{bound="server_transactions"}.
     server_transactions: usize => agent.server_transactions, default("200000"), not_zero();
-    /// Unanswered NOTIFYs, per group: further NOTIFYs wait, and then carry the newest state. After 1.5 s a NOTIFY counts a quarter.
+    /// Unanswered NOTIFYs, per group: further NOTIFYs wait, and then carry the newest state. After 1.5 s a NOTIFY counts a quarter,
+    /// and such NOTIFYs take at most half of the room.
     /// Metric: vedette_manager_full_total{bound="client_transactions"}.
     client_transactions: usize => agent.client_transactions, default("8192"), not_zero();
     /// Calls to feature codes that wait for their ACK: 503.

@@ -1,8 +1,10 @@
 use super::*;
+use crate::notifier::flows::tests::DESK;
 
 const ID: SubscriptionId = SubscriptionId(7);
 
 fn start(deliveries: &mut Deliveries, position: u64) -> Option<NextNotify> {
+    assert!(deliveries.admits(ID, || DESK, true));
     deliveries.start(ID, Position(position), 0, false, &"z9hG4bK1".into())
 }
 
@@ -19,6 +21,12 @@ fn send(cseq: u32) -> Option<NextNotify> {
     Some(NextNotify::Send { cseq, version: 0, hop: None })
 }
 
+/// Returns the subscription that is queued at this time.
+fn retried(deliveries: &mut Deliveries, now: u64) -> Option<SubscriptionId> {
+    deliveries.handle_timeout(Instant(now));
+    deliveries.next_in_queue()
+}
+
 fn owned() -> Deliveries {
     let mut deliveries = Deliveries::default();
     deliveries.own(ID, 1, Position(0));
@@ -32,7 +40,7 @@ fn one_notify_is_in_flight_and_the_next_one_has_the_newest_state() {
     deliveries.wake(ID, Position(6));
     deliveries.wake(ID, Position(7));
     assert_eq!(deliveries.next_in_queue(), None);
-    deliveries.delivered(ID, Position(7));
+    deliveries.delivered(ID, Position(7), Instant(0));
 
     assert_eq!(deliveries.next_in_queue(), Some(ID));
     assert_eq!(deliveries.next_in_queue(), None);
@@ -41,7 +49,7 @@ fn one_notify_is_in_flight_and_the_next_one_has_the_newest_state() {
 #[test]
 fn a_delivered_state_is_not_sent_again() {
     let mut deliveries = notified();
-    deliveries.delivered(ID, Position(5));
+    deliveries.delivered(ID, Position(5), Instant(0));
 
     deliveries.wake(ID, Position(5));
 
@@ -55,8 +63,44 @@ fn after_a_failure_the_subscription_is_dirty_until_its_retry() {
     deliveries.failed(ID, Position(5), None, Instant(0));
 
     assert!(deliveries.dirty().contains(&ID));
-    assert_eq!(deliveries.take_retries(Instant(31_999)), []);
-    assert_eq!(deliveries.take_retries(Instant(32_000)), [ID]);
+    assert_eq!(retried(&mut deliveries, 999), None);
+    assert_eq!(retried(&mut deliveries, 1_000), Some(ID));
+}
+
+#[test]
+fn after_a_failure_a_change_and_an_open_flow_do_not_wait_for_the_retry() {
+    for opens in [false, true] {
+        let mut deliveries = notified();
+        deliveries.failed(ID, Position(5), None, Instant(0));
+
+        if opens {
+            deliveries.open(DESK..=DESK);
+        } else {
+            deliveries.wake(ID, Position(6));
+        }
+
+        assert_eq!(deliveries.next_in_queue(), Some(ID));
+    }
+}
+
+#[test]
+fn a_slow_notify_makes_room_in_the_window_and_closes_the_flow() {
+    let mut deliveries = Deliveries::default();
+    for id in (1..=5).map(SubscriptionId) {
+        deliveries.own(id, 1, Position(0));
+        deliveries.wake(id, Position(5));
+        deliveries.next_in_queue();
+        if deliveries.admits(id, || DESK, false) {
+            deliveries.start(id, Position(5), 0, false, &format!("branch {id}").into());
+        }
+    }
+    assert_eq!(deliveries.next_in_queue(), None);
+
+    deliveries.slow(SubscriptionId(1), Instant(1_500));
+
+    assert_eq!(deliveries.next_in_queue(), Some(SubscriptionId(5)));
+    let closed = FlowState { is_open: false, lasted: Some(Duration::from_millis(500)), is_due: true };
+    assert_eq!(deliveries.flow_state(SubscriptionId(5), Instant(2_000)), Some(closed));
 }
 
 #[test]
@@ -67,38 +111,39 @@ fn changes_do_not_shorten_a_retry_after_but_a_request_of_the_watcher_does() {
     deliveries.failed(ID, Position(6), pause, Instant(0));
     deliveries.wake(ID, Position(7));
     assert_eq!(deliveries.next_in_queue(), None);
-    assert_eq!(deliveries.next_retry(), Some(Instant(5_000)));
+    assert_eq!(deliveries.poll_timeout(), Some(Instant(5_000)));
 
     deliveries.clear_failures(ID);
     deliveries.wake(ID, Position(8));
 
-    assert_eq!((deliveries.next_in_queue(), deliveries.next_retry()), (Some(ID), None));
+    assert_eq!((deliveries.next_in_queue(), deliveries.poll_timeout()), (Some(ID), None));
 }
 
 #[test]
 fn a_retry_after_is_limited_and_does_not_shorten_the_doubling_delay() {
     let mut deliveries = owned();
-    for (asked, waits) in [(86_400, 600), (1, 64), (0, 128)] {
+    for (asked, waits) in [(86_400, 600), (1, 2), (0, 4)] {
         start(&mut deliveries, 5);
         deliveries.failed(ID, Position(5), Some(Duration::from_secs(asked)), Instant(0));
-        assert_eq!(deliveries.next_retry(), Some(Instant(waits * 1_000)), "{asked}");
-        deliveries.take_retries(Instant(waits * 1_000));
+        assert_eq!(deliveries.poll_timeout(), Some(Instant(waits * 1_000)), "{asked}");
+        retried(&mut deliveries, waits * 1_000);
     }
 }
 
 #[test]
-fn two_unreachable_reports_without_a_delivery_between_them_end_a_dialog() {
+fn unreachable_reports_for_30_s_without_a_delivery_between_them_end_a_dialog() {
     let mut deliveries = owned();
-    let refused = |deliveries: &mut Deliveries| {
+    let refused = |deliveries: &mut Deliveries, now| {
         start(deliveries, 5);
-        deliveries.unreachable(ID, Position(5), Duration::from_secs(32), Instant(0))
+        deliveries.unreachable(ID, Position(5), Instant(now))
     };
 
-    assert!(!refused(&mut deliveries));
+    assert!(!refused(&mut deliveries, 0));
     start(&mut deliveries, 5);
-    deliveries.delivered(ID, Position(5));
-    assert!(!refused(&mut deliveries));
-    assert!(refused(&mut deliveries));
+    deliveries.delivered(ID, Position(5), Instant(0));
+    assert!(!refused(&mut deliveries, 30_000));
+    assert!(!refused(&mut deliveries, 59_999));
+    assert!(refused(&mut deliveries, 60_000));
 }
 
 #[test]
@@ -118,7 +163,7 @@ fn the_cseq_rises_over_epochs_and_an_epoch_ends_before_it_overflows() {
     let mut deliveries = owned();
     for n in 1..4096 {
         assert_eq!(start(&mut deliveries, n), send(4096 + n as u32));
-        deliveries.delivered(ID, Position(n));
+        deliveries.delivered(ID, Position(n), Instant(0));
     }
 
     assert_eq!(start(&mut deliveries, 5000), Some(NextNotify::EpochUsedUp));
@@ -147,15 +192,16 @@ fn a_reconnected_dispatcher_gets_the_pending_notifies_of_its_watchers() {
         deliveries.set_next_hop(id, NextHop { address: next_hop, reliable: true, is_signed: false });
         deliveries.wake(id, Position(5));
         deliveries.next_in_queue();
+        deliveries.admits(id, || DESK, false);
         deliveries.start(id, Position(5), 0, false, &format!("branch {id}").into());
     }
-    deliveries.failed(SubscriptionId(1), Position(5), None, Instant(0));
+    deliveries.failed(SubscriptionId(1), Position(5), None, Instant(900));
 
     let abandoned = deliveries.retry_all(here, Instant(1_000));
 
     assert_eq!(abandoned, [format!("branch {}", SubscriptionId(2)).into()]);
-    assert_eq!(deliveries.take_retries(Instant(1_000)), [SubscriptionId(1)]);
-    assert_eq!(deliveries.take_retries(Instant(1_001)), [SubscriptionId(2)]);
+    assert_eq!(retried(&mut deliveries, 1_000), Some(SubscriptionId(1)));
+    assert_eq!(retried(&mut deliveries, 1_001), Some(SubscriptionId(2)));
 }
 
 #[test]

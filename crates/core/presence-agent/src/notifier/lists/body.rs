@@ -16,10 +16,10 @@ use presence::package;
 use super::{List, Lists, Place};
 use crate::context::Context;
 use crate::exchange::WatchState;
+use crate::notifier::flows::MessageSizes;
 use crate::notifier::notify::Body;
 use crate::notifier::watch;
 use crate::shard::{Ended, SubscriptionId};
-use crate::values::next_hop::NextHop;
 
 /// The state of a watch that the watcher lacks.
 #[derive(Debug)]
@@ -32,17 +32,8 @@ pub(super) struct Fresh {
 /// What must be made up for if a NOTIFY is not accepted.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct InFlight {
-    pub is_large: bool,
     /// See [`List::needs_full`].
     pub was_needed: bool,
-}
-
-/// The sizes of a body in bytes.
-#[derive(Clone, Copy, Debug)]
-struct Sizes {
-    usual: usize,
-    /// For what a full state must hold.
-    max: usize,
 }
 
 #[derive(Debug, Default)]
@@ -55,10 +46,8 @@ struct Choice {
     size: usize,
 }
 
-/// Many phones accept no more than 4,000 bytes over UDP, and each further fragment may be lost.
-const DATAGRAM: Sizes = Sizes { usual: 3 * 1024, max: 16 * 1024 };
-/// Dispatchers accept messages of 60 KiB. The headers of the dialog are subtracted from `max`.
-const STREAM: Sizes = Sizes { usual: 32 * 1024, max: 58 * 1024 };
+/// The bytes of the header lines that are not stored with the dialog, with those of the dispatcher.
+const HEADERS: usize = 400;
 /// The bytes of a body without resources, besides the URI of the list.
 const FRAME: usize = 330;
 /// A smaller body is not deflated.
@@ -88,13 +77,13 @@ impl Lists {
         is_known
     }
 
-    /// Composes the next NOTIFY of a prepared list. `is_only`: no other NOTIFY follows a fetch.
+    /// Composes the next NOTIFY of a prepared list.
     pub(in crate::notifier) fn compose(
         &mut self,
         cx: &Context<'_>,
         id: SubscriptionId,
         version: u32,
-        is_only: bool,
+        message: MessageSizes,
     ) -> Option<Body> {
         let list = self.lists.get_mut(&id)?;
         let dialog = &list.subscription.dialog;
@@ -102,20 +91,11 @@ impl Lists {
         let seal = cx.config.secret.sign(&[b"list", dialog.local_tag().as_bytes(), &version.to_be_bytes()]);
         let boundary = sip::hex(&seal[..8]);
         let uri = list.subscription.presentity().uri();
-        let is_reliable = NextHop::of(dialog).is_some_and(|hop| hop.reliable);
-        let mut sizes = if is_reliable {
-            Sizes { max: STREAM.max.saturating_sub(dialog.header_size()).max(STREAM.usual), ..STREAM }
-        } else if list.drops_large {
-            Sizes { max: DATAGRAM.usual, ..DATAGRAM }
-        } else {
-            DATAGRAM
-        };
-        if is_only {
-            sizes.usual = sizes.max;
-        }
+        let body = |size: usize| size.saturating_sub(HEADERS + dialog.header_size());
+        let sizes = MessageSizes { usual: body(message.usual), max: body(message.max) };
         let factor = if dialog.accepts_deflate() { DEFLATION } else { 1 };
         let room = |size: usize| size.saturating_sub(FRAME + uri.len()) * factor;
-        let mut rooms = Sizes { usual: room(sizes.usual), max: room(sizes.max) };
+        let mut rooms = MessageSizes { usual: room(sizes.usual), max: room(sizes.max) };
         let (choice, content_type, bytes, is_deflated) = loop {
             let choice = list.choose(rooms);
             let is_full = choice.is_full;
@@ -131,12 +111,11 @@ impl Lists {
             }
             // The body has more escapes, or deflates worse, than was guessed.
             let shrunk = |room: usize| room * limit / bytes.len().max(limit + 1) * 9 / 10;
-            rooms = Sizes { usual: shrunk(rooms.usual), max: shrunk(rooms.max) };
+            rooms = MessageSizes { usual: shrunk(rooms.usual), max: shrunk(rooms.max) };
         };
         choice.places.iter().for_each(|place| list.set_sent(*place, 1));
         let was_needed = choice.is_full && std::mem::take(&mut list.needs_full);
-        list.in_flight =
-            Some(InFlight { is_large: !is_reliable && bytes.len() > DATAGRAM.usual, was_needed });
+        list.in_flight = Some(InFlight { was_needed });
         list.next_version += 1;
         list.has_version_gap = false;
         (list.full_by, list.takeover_by) = (None, None);
@@ -146,13 +125,6 @@ impl Lists {
             ..Composed::of(bytes.into())
         };
         Some(Body { document: Arc::new(document), is_deflated })
-    }
-
-    /// Handles a NOTIFY that failed with this status; 408 stands for no answer.
-    pub fn handle_failed(&mut self, id: SubscriptionId, status: u16) {
-        if let Some(list) = self.lists.get_mut(&id).filter(|_| matches!(status, 400 | 408 | 413 | 513)) {
-            list.drops_large |= list.in_flight.is_some_and(|lost| lost.is_large);
-        }
     }
 
     /// Handles an accepted NOTIFY.
@@ -221,7 +193,7 @@ impl List {
         }
     }
 
-    fn choose(&self, rooms: Sizes) -> Choice {
+    fn choose(&self, rooms: MessageSizes) -> Choice {
         let mut choice = Choice::default();
         if self.full_by.is_some() {
             let busy = self.fresh.iter().filter(|(_, fresh)| self.is_busy(&fresh.state));

@@ -93,8 +93,6 @@ struct List {
     /// The request of the watcher for which the last full state was prepared.
     asked_at: Position,
     in_flight: Option<body::InFlight>,
-    /// A NOTIFY above the usual size of a datagram got no answer, or was refused for its size.
-    drops_large: bool,
     /// The sum of [`Watch::sent`], which is the entity-tag (RFC 5839 section 6.5).
     tag: u64,
     /// The first version of the documents of a new watch. No watch has used it.
@@ -435,7 +433,6 @@ impl List {
             has_version_gap: false,
             has_lost_entries: false,
             in_flight: None,
-            drops_large: false,
             tag: 0,
             next_version,
         }

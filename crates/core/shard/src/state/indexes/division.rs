@@ -33,6 +33,7 @@ impl Indexes {
         child.deadlines.tombstones.0 = deadlines.tombstones.0.extract(|(_, (slot, _))| has_moved(*slot));
         child.watchers.0 = self.watchers.0.extract(|(_, id)| has_moved(id.slot()));
         child.waiting.0 = self.waiting.0.extract(|(_, id)| has_moved(id.slot()));
+        child.udp_flows = self.udp_flows.extract(|(_, id)| has_moved(id.slot()));
         child.lists = self.lists.extract_if(.., |id| has_moved(id.slot())).collect();
         let told = self.told_of_watchers.0.extract_if(.., |key, _| has_moved(Slot::of(key)));
         child.told_of_watchers.0 = told.collect();

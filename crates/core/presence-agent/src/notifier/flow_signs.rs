@@ -1,0 +1,147 @@
+//! Sends NOTIFYs again as soon as a dispatcher reports that the way to their phone may be open, and asks for probes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+
+use sip::FlowToken;
+use sip::control::{FlowReport, FlowSign};
+
+use super::flows::FlowId;
+use super::{Notifier, NotifyTarget};
+use crate::context::{AgentOutput, Context};
+use crate::shard::{SubscriptionId, route_flow};
+use crate::subscription_log::log_subscription;
+use crate::values::next_hop::NextHop;
+
+/// The flows to probe, by their dispatchers.
+#[derive(Debug, Default)]
+pub(super) struct WantedProbes(BTreeMap<SocketAddr, BTreeSet<FlowToken>>);
+
+impl Notifier {
+    /// Handles a sign that `dispatcher` has reported. Call [`Self::handle_client_outputs`] after the signs of a report.
+    pub fn handle_sign(
+        &mut self,
+        cx: &mut Context<'_>,
+        dispatcher: SocketAddr,
+        token: &FlowToken,
+        sign: FlowSign,
+    ) {
+        let flows = FlowId::concerned_by(token, sign);
+        if let FlowSign::Authenticated(_) = sign {
+            for id in self.deliveries.open(flows) {
+                self.retransmit(id);
+            }
+            // Other accounts of the phone may have subscriptions too.
+            return self.handle_sign(cx, dispatcher, token, FlowSign::Heard);
+        }
+        match sign {
+            // The source of a datagram may be forged, and a NOTIFY is larger than a probe.
+            FlowSign::Heard if !token.transport.reliable() => {
+                if self.deliveries.closed.may_try_early(flows) {
+                    self.want_probe(dispatcher, *token);
+                }
+            }
+            FlowSign::Heard => drop(self.deliveries.try_early(flows)),
+            FlowSign::Answered => {
+                for id in self.deliveries.try_early(flows) {
+                    if self.may_be_too_large(cx, id) {
+                        self.send_smaller(cx, id);
+                    } else {
+                        self.retransmit(id);
+                    }
+                }
+            }
+            FlowSign::Disconnected => {
+                for id in self.deliveries.closed.slow(flows) {
+                    self.give_up_with_connection(cx, id);
+                }
+            }
+            FlowSign::Authenticated(_) | FlowSign::ProbeWanted => {}
+        }
+    }
+
+    /// Asks a dispatcher for a probe, with the next [`Self::handle_client_outputs`].
+    pub fn want_probe(&mut self, dispatcher: SocketAddr, token: FlowToken) {
+        self.probes.0.entry(dispatcher).or_default().insert(token);
+    }
+
+    pub(super) fn request_probes(&mut self, cx: &mut Context<'_>) {
+        while let Some((dispatcher, tokens)) = self.probes.0.pop_first() {
+            let signs = tokens.into_iter().map(|token| (token, FlowSign::ProbeWanted)).collect();
+            let via = format!("SIP/2.0/TCP {};branch={}", cx.config.sent_by, cx.outbox.next_branch());
+            for bytes in (FlowReport { dispatcher, signs }).write(&via, &cx.keys.flow) {
+                cx.outbox.push(AgentOutput::Send { next_hop: dispatcher, bytes });
+            }
+        }
+    }
+
+    /// Handles a NOTIFY that has had no response for longer than a phone needs.
+    pub(super) fn handle_slow(&mut self, cx: &mut Context<'_>, id: SubscriptionId) {
+        let now = cx.now.monotonic;
+        // Give up early, or phones that are gone would take all transactions. The flow retries.
+        if self.clients.has_many_slow() {
+            self.abandon(id);
+            self.retry_later(cx, id, None);
+            return self.deliveries.note_failure(id, 408);
+        }
+        self.deliveries.slow(id, now);
+        // A firewall may drop the fragments. The answer to a probe then shows that small messages pass, long before the time-out.
+        if self.may_be_too_large(cx, id)
+            && let Some(dialog) = cx.shard.subscription(id).map(|subscription| &subscription.dialog)
+            && let Some(hop) = NextHop::of(dialog).filter(|hop| !hop.reliable)
+            && let Some(token) = dialog.route_set().next().and_then(route_flow)
+        {
+            self.want_probe(hop.address, token);
+        }
+    }
+
+    /// Opens the flow of a NOTIFY that its phone has answered.
+    pub(super) fn open_flow(&mut self, flow: FlowId) {
+        for id in self.deliveries.open(flow..=flow) {
+            self.retransmit(id);
+        }
+    }
+
+    /// Lowers the size of the flow's messages, because the NOTIFY in flight has not arrived.
+    pub(super) fn lower_size(&mut self, cx: &Context<'_>, id: SubscriptionId) {
+        if let Some(sent) = self.deliveries.in_flight(id) {
+            self.sizes.lower(sent.flow, sent.list_size, cx.now.monotonic);
+        }
+    }
+
+    fn may_be_too_large(&self, cx: &Context<'_>, id: SubscriptionId) -> bool {
+        let sent = self.deliveries.in_flight(id);
+        sent.is_some_and(|sent| self.sizes.may_lower(sent.flow, sent.list_size, cx.now.monotonic))
+    }
+
+    fn send_smaller(&mut self, cx: &mut Context<'_>, id: SubscriptionId) {
+        log_subscription!(
+            cx.shard.subscription(id),
+            "Only small messages reach the phone, so the list travels in smaller parts"
+        );
+        self.lower_size(cx, id);
+        self.abandon(id);
+        self.retry_later(cx, id, None);
+        self.wake(cx, id);
+    }
+
+    fn give_up_with_connection(&mut self, cx: &mut Context<'_>, id: SubscriptionId) {
+        let Some(sent) = self.deliveries.in_flight(id) else { return };
+        self.sizes.lower_for_host(sent.flow, sent.list_size, cx.now.monotonic);
+        self.lower_size(cx, id);
+        if let Some(target) = self.abandon(id) {
+            self.handle_notify_result(cx, target, 430, None);
+        }
+    }
+
+    fn retransmit(&mut self, id: SubscriptionId) {
+        if let Some(sent) = self.deliveries.in_flight(id) {
+            self.clients.retransmit(&sent.branch);
+        }
+    }
+
+    /// Ends the transaction of the NOTIFY in flight. The caller reports the NOTIFY as failed.
+    fn abandon(&mut self, id: SubscriptionId) -> Option<NotifyTarget> {
+        self.clients.abandon(&self.deliveries.in_flight(id)?.branch)
+    }
+}

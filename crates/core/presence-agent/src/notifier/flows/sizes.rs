@@ -1,0 +1,113 @@
+//! The largest message that a flow carries, as far as its failures show. Lists are divided by it (RFC 4662 section 4.6).
+
+use std::time::Duration;
+
+use limits::Cache;
+use sip::Instant;
+
+use super::FlowId;
+
+/// The flows on which a large message has failed. Phones that are dropped from the cache get a large message again.
+#[derive(Debug)]
+pub(crate) struct SizeLimits(Cache<FlowId, (usize, Instant)>);
+
+/// The sizes of a NOTIFY of a list, in bytes.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct MessageSizes {
+    pub usual: usize,
+    /// For what a full state must hold.
+    pub max: usize,
+}
+
+/// The first limit over UDP. Its quarter is the 4,000 bytes that pjsip and many phones accept.
+const DATAGRAM: usize = 16_000;
+/// The first limit over a connection; dispatchers accept 60 KiB. Its quarter is below the 16 KiB that Kamailio accepts.
+const STREAM: usize = 59_000;
+/// A message of this size needs no fragments (RFC 3261 section 18.1.1).
+const SMALL: usize = 1_300;
+/// After this time larger messages are tried again.
+const REMEMBERED: Duration = Duration::from_secs(3_600);
+const MAX_LIMITS: usize = 65_536;
+
+impl Default for SizeLimits {
+    fn default() -> SizeLimits {
+        SizeLimits(Cache::new(MAX_LIMITS))
+    }
+}
+
+impl SizeLimits {
+    pub fn of(&self, flow: FlowId, is_reliable: bool, now: Instant) -> MessageSizes {
+        let learnt = [phone(flow), host(flow)].map(|key| self.learnt(key, now));
+        let max = learnt.into_iter().fold(if is_reliable { STREAM } else { DATAGRAM }, usize::min);
+        MessageSizes { usual: quarter(max), max }
+    }
+
+    /// Returns whether the failure of a message of this size would lower the limit.
+    pub fn may_lower(&self, flow: FlowId, size: usize, now: Instant) -> bool {
+        size > SMALL && quarter(size) < self.learnt(phone(flow), now)
+    }
+
+    /// Records that a message has not reached the phone.
+    pub fn lower(&mut self, flow: FlowId, size: usize, now: Instant) {
+        if self.may_lower(flow, size, now) {
+            self.0.insert(phone(flow), (quarter(size), now));
+        }
+    }
+
+    /// Records that a connection has ended after a message. If a proxy has closed it for the size, each of its other phones would close it
+    /// again, so the limit holds for them too.
+    pub fn lower_for_host(&mut self, flow: FlowId, size: usize, now: Instant) {
+        if size > quarter(STREAM) && quarter(size) < self.learnt(host(flow), now) {
+            self.0.insert(host(flow), (quarter(size), now));
+        }
+    }
+
+    fn learnt(&self, key: FlowId, now: Instant) -> usize {
+        self.0.peek(&key).filter(|(_, at)| now - *at < REMEMBERED).map_or(usize::MAX, |(size, _)| *size)
+    }
+}
+
+fn quarter(size: usize) -> usize {
+    (size / 4).max(SMALL)
+}
+
+/// The limit of a phone outlasts its connection and its Contact, because the large message may have closed the connection.
+fn phone(flow: FlowId) -> FlowId {
+    FlowId { way: flow.way, user: flow.user, ..FlowId::FIRST }
+}
+
+fn host(flow: FlowId) -> FlowId {
+    FlowId { way: flow.way, ..FlowId::FIRST }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::{DESK, phone};
+    use super::*;
+
+    const NOW: Instant = Instant(0);
+
+    #[test]
+    fn after_a_failure_a_phone_gets_messages_without_fragments_for_an_hour() {
+        let mut limits = SizeLimits::default();
+
+        limits.lower(DESK, 2_306, NOW);
+
+        assert_eq!(limits.of(DESK, false, NOW), MessageSizes { usual: SMALL, max: SMALL });
+        assert!(!limits.may_lower(DESK, 1_400, NOW));
+        assert_eq!(limits.of(phone(1, 2), false, NOW).usual, 4_000);
+        assert_eq!(limits.of(DESK, false, NOW + REMEMBERED).usual, 4_000);
+    }
+
+    #[test]
+    fn after_one_closed_connection_no_phone_of_the_proxy_gets_16_kib() {
+        let mut limits = SizeLimits::default();
+        limits.lower_for_host(DESK, 3_000, NOW);
+        assert_eq!(limits.of(phone(1, 2), true, NOW).max, STREAM);
+
+        limits.lower_for_host(DESK, STREAM, NOW);
+
+        assert!(limits.of(phone(1, 2), true, NOW).max < 16_000);
+        assert_eq!(limits.of(phone(2, 2), true, NOW).max, STREAM);
+    }
+}
