@@ -93,6 +93,9 @@ fn an_account_has_no_more_subscriptions_than_billing_allows() {
     let second = subscribe(9, 600, "", "P-Asserted-Identity: <sip:bob@lab.test>\n");
     harness.phone(&second.replace("Call-ID: watch", "Call-ID: second"));
     harness.commit();
+    harness.comment("The first phone may have restarted, so the request waits until its subscription has proved to be live");
+    harness.phone_answers("200 OK");
+    harness.pass(1);
 
     harness.comment("The first subscription continues");
     harness.phone(&subscribe(3, 600, &local_tag, ""));

@@ -114,7 +114,7 @@ fn an_unanswered_notify_is_retransmitted_until_it_times_out() {
     harness.pass(2);
     harness.comment("Timer F: the subscription stays, and the NOTIFY is retried later");
     harness.pass(32);
-    harness.pass(33);
+    harness.pass(1);
     harness.phone_answers("481 Subscription Does Not Exist");
     harness.comment("481 ends the subscription, which the owner proposes to the log");
     harness.commit();

@@ -108,10 +108,13 @@ fn a_change_after_a_lost_notify_is_notified() {
     for _ in 0..33 {
         server.advance(1_000);
     }
-    let (_, sent) = published(&mut server, 1, "", &noted(1));
+    published(&mut server, 1, "", &noted(1));
 
-    assert_eq!(notifies(&sent).len(), 1, "the next change is notified");
-    assert!(body(&sent[0]).contains("n1"));
+    let retransmitted = server.advance(500);
+    let sent = server.accept(retransmitted);
+
+    assert_eq!(sent.len(), 2, "the retry, and then the change");
+    assert!(body(&sent[1]).contains("n1"));
 }
 
 #[test]

@@ -405,7 +405,7 @@ impl Groups {
 }
 
 /// Stores the list `team` of the users `u0`, `u1`, and so on.
-fn team(mut server: Server, count: usize) -> Server {
+pub fn team(mut server: Server, count: usize) -> Server {
     let users: Vec<_> = (0..count).map(|number| format!("u{number}@lab.test")).collect();
     server.store("team@lab.test", "list", &users.join(" "));
     server

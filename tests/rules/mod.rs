@@ -7,6 +7,7 @@
 mod access;
 mod calls;
 mod clients;
+mod flows;
 mod known_faults;
 mod lamps;
 mod limits;

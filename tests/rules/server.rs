@@ -24,7 +24,7 @@ use proto::v1::command::Kind;
 use proxy::deliver::Deliverer;
 use proxy::forward::{self, Forwarder};
 use proxy::local_addresses::{Flow, ListenerProtocol, LocalAddresses};
-use sip::control::Offer;
+use sip::control::{FlowReport, FlowSign, Offer};
 use sip::digest::{self, Algorithm};
 use sip::{Edit, Instant, Message, MessageLimits, Method, OwnRequests, ResponseWriter, Secret, Transport};
 
@@ -35,7 +35,7 @@ const LISTENER: &str = "192.0.2.1:5060";
 const BROWSERS: &str = "192.0.2.1:8080";
 /// The TLS listener.
 const SECURE: &str = "192.0.2.1:5061";
-const INNER: &str = "127.0.0.1:7060";
+pub const INNER: &str = "127.0.0.1:7060";
 pub const SECRET: &str = "the secret of the rules";
 
 pub struct Server {
@@ -79,6 +79,10 @@ pub struct Lab {
     pub refused_logins: usize,
     /// Where the dispatcher can send a request that the manager does not serve.
     pub offer: Option<Offer>,
+    /// The dispatchers that were asked for a probe.
+    pub wanted_probes: Vec<SocketAddr>,
+    /// The next hop of the last request to a phone.
+    pub last_hop: Option<SocketAddr>,
     /// The messages to phones, with their flows.
     sent: Vec<(Flow, Message)>,
 }
@@ -145,6 +149,8 @@ impl Server {
             unanswered: None,
             refused_logins: 0,
             offer: None,
+            wanted_probes: Vec::new(),
+            last_hop: None,
             sent: Vec::new(),
         };
         Server { agent: Agent::new(config, now), lab }
@@ -329,6 +335,17 @@ impl Server {
         self.take_sent()
     }
 
+    /// Passes a sign that the dispatcher with this inner address reports. Returns the messages to phones.
+    pub fn sign(&mut self, dispatcher: &str, flow: &Flow, sign: FlowSign) -> Vec<Message> {
+        let signs = vec![(flow.token(&self.local_addresses), sign)];
+        self.handle(Input::Flows(FlowReport { dispatcher: address(dispatcher), signs }.into()))
+    }
+
+    /// Returns the number of entries in the log.
+    pub fn log_length(&self) -> u64 {
+        self.lab.index
+    }
+
     /// Begins the shutdown of the manager. Returns whether it can stop.
     pub fn begin_stop(&mut self) -> bool {
         self.agent.begin_stop();
@@ -442,8 +459,12 @@ impl Shell for Lab {
                     .expect("an answer has the Via of the phone");
                 self.sent.push((path.to, parse(forward::response_for_phone(&answer, &self.local_addresses))));
             }
-            AgentOutput::Send { bytes, .. } => {
+            AgentOutput::Send { next_hop, bytes } => {
                 let request = parse(bytes);
+                if let Some(report) = FlowReport::of(&request, &Secret::new(SECRET).derive("flow")) {
+                    return self.wanted_probes.push(report.dispatcher);
+                }
+                self.last_hop = Some(next_hop);
                 match self.deliverer.request(&request, None, &self.local_addresses) {
                     Ok(delivery) => self.sent.push((delivery.to, parse(delivery.bytes))),
                     Err(refusal) => {

@@ -10,11 +10,13 @@ use proxy::local_addresses::{Flow, ListenerProtocol, LocalAddresses};
 use proxy::managers::{ManagerId, Pong};
 use proxy::upstream::servers::{Server, ServerList, Service};
 use proxy::{Network, Path, Proxy, ProxyEvent, ProxySettings, ProxyTimings, ServerAddress, Unsent};
-use sip::control::Offer;
+use sip::control::{FlowReport, FlowSign, Offer};
 use sip::{
     FlowToken, Instant, Message, MessageLimits, Method, OwnRequests, ResponseWriter, Secret, Signed,
     Transport,
 };
+
+mod flows;
 
 const PUBLIC: &str = "192.0.2.1:5060";
 const MANAGER: &str = "10.0.0.11:7070";
@@ -100,8 +102,8 @@ fn a_notify_for_a_user_of_a_peer_goes_to_its_server_after_the_connection_has_end
             &mut Sent::default(),
         );
     }
-    assert!(!reaches_peer(&mut proxy, "101@globex.test", at(1)), "no server accepts a connection");
-    assert!(reaches_peer(&mut proxy, "101@globex.test", at(10)));
+    assert!(!reaches_peer(&mut proxy, "101@globex.test", at(0)), "no server accepts a connection");
+    assert!(reaches_peer(&mut proxy, "101@globex.test", at(1)));
 }
 
 #[test]
@@ -494,16 +496,28 @@ struct Sent {
     to_phones: Vec<Bytes>,
     responses: Vec<Bytes>,
     kept_open: Vec<Flow>,
+    signs: Vec<FlowSign>,
     /// Connections of phones are closed.
     is_closed: bool,
+    /// If set, only this connection is open.
+    only_open: Option<u64>,
+    is_busy: bool,
     opened: Vec<SocketAddr>,
     /// The phones whose requests wait for a response.
     waiting: Vec<SocketAddr>,
 }
 
 impl Network for Sent {
-    fn request_phone(&mut self, _: &Flow, request: Bytes) -> Result<(), Unsent> {
-        if self.is_closed {
+    fn is_open(&self, connection: u64) -> bool {
+        self.only_open.is_none_or(|open| open == connection)
+    }
+
+    fn is_busy(&self, _: &Flow) -> bool {
+        self.is_busy
+    }
+
+    fn request_phone(&mut self, to: &Flow, request: Bytes) -> Result<(), Unsent> {
+        if self.is_closed || !self.is_open(to.connection) {
             return Err(Unsent::Gone);
         }
         self.to_phones.push(request);
@@ -520,7 +534,10 @@ impl Network for Sent {
     }
 
     fn request_manager(&mut self, _: ManagerId, request: Bytes) -> Result<(), Unsent> {
-        self.to_managers.push(request);
+        match FlowReport::of(&parse(&request), &secret().derive("flow")) {
+            Some(report) => self.signs.extend(report.signs.into_iter().map(|(_, sign)| sign)),
+            None => self.to_managers.push(request),
+        }
         Ok(())
     }
 
@@ -664,8 +681,6 @@ fn proxy() -> Proxy {
 
 /// Returns a proxy with one connected manager.
 fn proxy_with(has_upstream: bool) -> Proxy {
-    let listeners = [(address(PUBLIC), ListenerProtocol::UdpAndTcp)];
-    let local = LocalAddresses::new(address("10.0.0.1:7060"), &listeners, &["lab.test".to_owned()]);
     let second = Duration::from_secs(1);
     let settings = ProxySettings {
         has_upstream,
@@ -687,6 +702,12 @@ fn proxy_with(has_upstream: bool) -> Proxy {
         },
         ..ProxySettings::default()
     };
+    connected_proxy(settings)
+}
+
+fn connected_proxy(settings: ProxySettings) -> Proxy {
+    let listeners = [(address(PUBLIC), ListenerProtocol::UdpAndTcp)];
+    let local = LocalAddresses::new(address("10.0.0.1:7060"), &listeners, &["lab.test".to_owned()]);
     let mut proxy = Proxy::new(settings, Arc::new(local), &secret(), 0);
     proxy.set_managers([("manager-0", ManagerId(1))]);
     proxy.manager_connected(ManagerId(1));
