@@ -29,6 +29,7 @@ const MAY_IMPORT_ONLY: [(&str, &[&str]); 4] = [
         &[
             "dns",
             "http-client",
+            "limits",
             "placement",
             "proto",
             "proxy",

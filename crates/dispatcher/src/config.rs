@@ -122,6 +122,9 @@ pub struct SocketLimits {
     pub partial_messages: usize,
     /// Bytes waiting for a UDP socket. At the limit datagrams are dropped.
     pub udp_queue: usize,
+    /// Phones for which a UDP port that is bound to all addresses remembers the address that they have sent to. At the limit the half
+    /// that was used least recently is forgotten.
+    pub source_addresses: usize,
     /// Connections of phones, including those in a handshake. At the limit a new one is closed at once.
     pub connections: usize,
     /// Connections of phones from one IP address; handled like `connections`.
@@ -272,6 +275,7 @@ impl Default for SocketLimits {
             connection_queues: 512 << 20,
             partial_messages: 64 << 20,
             udp_queue: 4 << 20,
+            source_addresses: 1 << 18,
             connections: 100_000,
             connections_per_source: 10_000,
             reserved_descriptors: 256,

@@ -75,7 +75,7 @@ impl Dispatcher {
             let address = listener.endpoint.bind;
             let (socket, port) = match listener.protocol {
                 ListenerProtocol::UdpAndTcp => {
-                    let (tcp, udp) = transport::pair(address, &config.limits)
+                    let (tcp, udp) = transport::pair(&listener.endpoint, &config.limits)
                         .map_err(|error| error.of_setting("dispatcher.listen"))?;
                     (tcp, Some(udp))
                 }

@@ -231,3 +231,8 @@ impl Metrics {
         gauge!(MANAGER_LIVE, "manager" => manager.to_owned()).set(f64::from(u8::from(live)));
     }
 }
+
+/// Counts how often a UDP port has forgotten phones for lack of room.
+pub fn source_addresses_full(times: u64) {
+    counter!(FULL, "queue" => "source_addresses").increment(times);
+}

@@ -3,7 +3,6 @@
 //! With `ip_nonlocal_bind` a listener is bound to a virtual address also while another host has that address. Over IPv4 it then cannot
 //! send, and over IPv6 networks may drop its datagrams as forged. The pings report such a listener, so that managers use another dispatcher.
 
-use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 
@@ -12,6 +11,7 @@ use sip::Transport;
 use tracing::{debug, info, warn};
 
 use crate::receiver::Receiver;
+use crate::transport::source_addresses::is_present;
 
 /// Checks the addresses once for each ping. `bound` has the addresses of all public listeners, in their order.
 pub async fn watch(bound: Vec<SocketAddr>, receiver: Arc<Receiver>) {
@@ -76,31 +76,6 @@ pub fn may_be_virtual(address: &SocketAddr) -> bool {
 
 fn can_move(address: &SocketAddr) -> bool {
     !address.ip().is_unspecified() && !address.ip().is_loopback()
-}
-
-/// Asks the kernel for a route to the address. Connecting a UDP socket sends nothing.
-fn is_present(address: SocketAddr) -> io::Result<bool> {
-    let source = match address.ip() {
-        // IPv4 has no route from an address of another host.
-        IpAddr::V4(_) => address.ip(),
-        // IPv6 has such a route, but chooses the destination as the source only if this host has it (RFC 6724 section 5, rule 1).
-        IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
-    };
-    let chosen = UdpSocket::bind((source, 0)).and_then(|socket| {
-        socket.connect(address)?;
-        socket.local_addr()
-    });
-    match chosen {
-        Ok(chosen) => Ok(chosen.ip() == address.ip()),
-        Err(error) => match error.kind() {
-            // Older kernels report a foreign source as invalid input.
-            ErrorKind::AddrNotAvailable
-            | ErrorKind::NetworkUnreachable
-            | ErrorKind::HostUnreachable
-            | ErrorKind::InvalidInput => Ok(false),
-            _ => Err(error),
-        },
-    }
 }
 
 #[cfg(test)]

@@ -8,8 +8,9 @@ use socket2::{Domain, Protocol, SockRef, Socket, TcpKeepalive, Type};
 use tokio::net::{TcpListener, UdpSocket};
 
 use super::datagrams;
+use super::source_addresses::SourceAddresses;
 use super::udp::UdpPort;
-use crate::config::SocketLimits;
+use crate::config::{Endpoint, SocketLimits};
 
 /// Connections that the kernel queues until they are accepted.
 const BACKLOG: i32 = 1024;
@@ -52,15 +53,16 @@ impl DispatcherStartError {
 
 /// Binds a public listener to one port for TCP and UDP. Port 0 selects one that is free for both.
 pub fn pair(
-    address: SocketAddr,
+    endpoint: &Endpoint,
     limits: &SocketLimits,
 ) -> Result<(TcpListener, UdpPort), DispatcherStartError> {
+    let address = endpoint.bind;
     let attempts = if address.port() == 0 { ATTEMPTS } else { 1 };
     let mut attempt = 1;
     loop {
         let tcp = listener(address)?;
         let bound = tcp.local_addr().map_err(|error| DispatcherStartError::Io { address, error })?;
-        match udp_port(bound, limits) {
+        match udp_port(bound, endpoint.advertise, limits) {
             Ok(udp) => return Ok((tcp, udp)),
             Err(error) if attempt == attempts => return Err(refused(bound, error)),
             Err(_) => attempt += 1,
@@ -90,14 +92,25 @@ pub fn keep_alive(socket: &SockRef<'_>) -> io::Result<()> {
     socket.set_tcp_user_timeout(Some(2 * IDLE))
 }
 
-fn udp_port(address: SocketAddr, limits: &SocketLimits) -> io::Result<UdpPort> {
+fn udp_port(
+    address: SocketAddr,
+    advertised: Option<SocketAddr>,
+    limits: &SocketLimits,
+) -> io::Result<UdpPort> {
     let socket = socket(address, Type::DGRAM, Protocol::UDP)?;
     // The kernel may grant less, which is no reason not to start.
     let _ = socket.set_recv_buffer_size(limits.udp_receive_buffer);
     // Without this option the kernel's default applies.
     let _ = datagrams::allow_fragments(&socket, address.is_ipv6());
+    let mut sources = None;
+    if address.ip().is_unspecified() {
+        datagrams::report_local_addresses(&socket, address.is_ipv6())?;
+        // A socket cannot send from an address of the other family.
+        let advertised = advertised.filter(|advertised| advertised.is_ipv6() == address.is_ipv6());
+        sources = Some(SourceAddresses::new(advertised, limits.source_addresses));
+    }
     socket.bind(&address.into())?;
-    Ok(UdpPort::new(UdpSocket::from_std(socket.into())?, limits.udp_queue))
+    Ok(UdpPort::new(UdpSocket::from_std(socket.into())?, limits.udp_queue, sources))
 }
 
 fn socket(address: SocketAddr, kind: Type, protocol: Protocol) -> io::Result<Socket> {

@@ -3,12 +3,15 @@
 //! The headers are built for each call, so no pointer outlives the call.
 
 use std::io::{self, IoSlice, IoSliceMut};
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::fd::{AsFd, AsRawFd};
 
 use bytes::Bytes;
-use nix::sys::socket::{MsgFlags, MultiHeaders, SockaddrStorage, recvmmsg, sendmmsg, setsockopt};
-use nix::{getsockopt_impl, libc, setsockopt_impl, sockopt_impl};
+use nix::sys::socket::{
+    ControlMessage, ControlMessageOwned, MsgFlags, MultiHeaders, RecvMsg, SockaddrStorage, recvmmsg,
+    sendmmsg, setsockopt, sockopt,
+};
+use nix::{cmsg_space, getsockopt_impl, libc, setsockopt_impl, sockopt_impl};
 use tokio::io::Interest;
 use tokio::net::UdpSocket;
 
@@ -39,11 +42,30 @@ pub fn allow_fragments(socket: &impl AsFd, is_ipv6: bool) -> io::Result<()> {
     Ok(set?)
 }
 
+/// Makes the kernel report the address of this host to which each datagram was sent.
+pub fn report_local_addresses(socket: &impl AsFd, is_ipv6: bool) -> io::Result<()> {
+    if is_ipv6 {
+        setsockopt(socket, sockopt::Ipv6RecvPacketInfo, &true)?;
+    } else {
+        setsockopt(socket, sockopt::Ipv4PacketInfo, &true)?;
+    }
+    Ok(())
+}
+
+/// A datagram to send.
+pub struct Datagram {
+    pub bytes: Bytes,
+    pub to: SocketAddr,
+    /// `None`: the bound address, or the choice of the kernel.
+    pub source: Option<IpAddr>,
+}
+
 /// Buffers for received datagrams.
 pub struct Buffers {
     bytes: Vec<u8>,
     /// How many buffers the next call gets. Each needs 200 bytes of headers, so the number shrinks while few datagrams arrive at once.
     offered: usize,
+    has_local_addresses: bool,
 }
 
 /// Size of a buffer in bytes; no datagram is larger.
@@ -52,15 +74,25 @@ const LARGEST: usize = 65_536;
 impl Buffers {
     /// Allocates at least one buffer. The kernel provides the memory only when it is written.
     pub fn new(datagrams: usize) -> Buffers {
-        Buffers { bytes: vec![0; LARGEST * datagrams.max(1)], offered: usize::MAX }
+        Buffers {
+            bytes: vec![0; LARGEST * datagrams.max(1)],
+            offered: usize::MAX,
+            has_local_addresses: false,
+        }
+    }
+
+    /// Adds room for the addresses of [`report_local_addresses`].
+    pub fn with_local_addresses(self) -> Buffers {
+        Buffers { has_local_addresses: true, ..self }
     }
 }
 
-/// Passes received datagrams to `take`, at most one per buffer. Returns `WouldBlock` if the socket is empty.
+/// Passes received datagrams to `take`, at most one per buffer, with the sender and any reported local address. Returns `WouldBlock` if the
+/// socket is empty.
 pub fn receive(
     socket: &UdpSocket,
     buffers: &mut Buffers,
-    mut take: impl FnMut(&[u8], SocketAddr),
+    mut take: impl FnMut(&[u8], SocketAddr, Option<IpAddr>),
 ) -> io::Result<()> {
     socket.try_io(Interest::READABLE, || {
         let mut slices: Vec<_> = buffers
@@ -70,13 +102,15 @@ pub fn receive(
             .map(|buffer| [IoSliceMut::new(buffer)])
             .collect();
         let all = slices.len();
-        let mut headers = MultiHeaders::<SockaddrStorage>::preallocate(all, None);
+        // The report of IPv6 is the larger one.
+        let control = buffers.has_local_addresses.then(|| cmsg_space!(libc::in6_pktinfo));
+        let mut headers = MultiHeaders::<SockaddrStorage>::preallocate(all, control);
         let received =
             recvmmsg(socket.as_raw_fd(), &mut headers, slices.iter_mut(), MsgFlags::MSG_DONTWAIT, None)?;
         let mut count = 0;
         for datagram in received {
             if let Some(from) = datagram.address.and_then(address) {
-                take(datagram.iovs().next().unwrap_or_default(), from);
+                take(datagram.iovs().next().unwrap_or_default(), from, local_address(&datagram));
             }
             count += 1;
         }
@@ -92,17 +126,47 @@ pub fn receive(
 }
 
 /// Sends datagrams in order and returns how many were sent; an error concerns the first.
-pub fn send<'a>(
-    socket: &UdpSocket,
-    datagrams: impl Iterator<Item = &'a (Bytes, SocketAddr)>,
-) -> io::Result<usize> {
+///
+/// Stops before the first datagram with another source, because nix gives all datagrams of a call the same control message.
+pub fn send<'a>(socket: &UdpSocket, datagrams: impl Iterator<Item = &'a Datagram>) -> io::Result<usize> {
+    let mut datagrams = datagrams.peekable();
+    let source = datagrams.peek().and_then(|first| first.source);
+    let (slices, addresses): (Vec<_>, Vec<_>) = datagrams
+        .take_while(|datagram| datagram.source == source)
+        .map(|datagram| ([IoSlice::new(&datagram.bytes)], Some(SockaddrStorage::from(datagram.to))))
+        .unzip();
+    // The interface stays 0, so that the routes choose it. The space must fit exactly, because the kernel parses all of it.
+    let (ipv4, ipv6);
+    let (control, space) = match source {
+        None => (None, None),
+        Some(IpAddr::V4(source)) => {
+            let ipi_spec_dst = libc::in_addr { s_addr: source.to_bits().to_be() };
+            ipv4 = libc::in_pktinfo { ipi_ifindex: 0, ipi_spec_dst, ipi_addr: libc::in_addr { s_addr: 0 } };
+            (Some(ControlMessage::Ipv4PacketInfo(&ipv4)), Some(cmsg_space!(libc::in_pktinfo)))
+        }
+        Some(IpAddr::V6(source)) => {
+            ipv6 =
+                libc::in6_pktinfo { ipi6_ifindex: 0, ipi6_addr: libc::in6_addr { s6_addr: source.octets() } };
+            (Some(ControlMessage::Ipv6PacketInfo(&ipv6)), Some(cmsg_space!(libc::in6_pktinfo)))
+        }
+    };
     socket.try_io(Interest::WRITABLE, || {
-        let (slices, addresses): (Vec<_>, Vec<_>) =
-            datagrams.map(|(bytes, to)| ([IoSlice::new(bytes)], Some(SockaddrStorage::from(*to)))).unzip();
-        let mut headers = MultiHeaders::preallocate(slices.len(), None);
+        let mut headers = MultiHeaders::preallocate(slices.len(), space);
         let flags = MsgFlags::MSG_DONTWAIT;
-        let sent = sendmmsg(socket.as_raw_fd(), &mut headers, &slices, &addresses, [], flags)?;
+        let sent =
+            sendmmsg(socket.as_raw_fd(), &mut headers, &slices, &addresses, control.as_slice(), flags)?;
         Ok(sent.count())
+    })
+}
+
+fn local_address(datagram: &RecvMsg<'_, '_, SockaddrStorage>) -> Option<IpAddr> {
+    datagram.cmsgs().ok()?.find_map(|control| match control {
+        // Unlike `ipi_addr`, this is an address of this host for a broadcast too.
+        ControlMessageOwned::Ipv4PacketInfo(info) => {
+            Some(Ipv4Addr::from_bits(u32::from_be(info.ipi_spec_dst.s_addr)).into())
+        }
+        ControlMessageOwned::Ipv6PacketInfo(info) => Some(info.ipi6_addr.s6_addr.into()),
+        _ => None,
     })
 }
 
@@ -130,5 +194,30 @@ mod tests {
 
         assert_eq!(getsockopt(&four, Ipv4PathMtu), Ok(libc::IP_PMTUDISC_DONT));
         assert_eq!(getsockopt(&six, Ipv6PathMtu), Ok(libc::IPV6_PMTUDISC_DONT));
+    }
+
+    #[tokio::test]
+    async fn a_datagram_is_sent_from_its_source_and_received_with_its_local_address() {
+        let mut families = vec![("0.0.0.0:0", "127.0.0.2", "127.0.0.3")];
+        if test_inputs::has_ipv6() {
+            families.push(("[::]:0", "::1", "::1"));
+        }
+
+        for (all, source, local) in families {
+            let source: IpAddr = source.parse().unwrap();
+            let local: IpAddr = local.parse().unwrap();
+            let socket = UdpSocket::bind(all).await.unwrap();
+            report_local_addresses(&socket, local.is_ipv6()).unwrap();
+            let to = SocketAddr::new(local, socket.local_addr().unwrap().port());
+            socket.writable().await.unwrap();
+
+            send(&socket, [Datagram { bytes: "1".into(), to, source: Some(source) }].iter()).unwrap();
+
+            socket.readable().await.unwrap();
+            let mut received = Vec::new();
+            let mut buffers = Buffers::new(1).with_local_addresses();
+            receive(&socket, &mut buffers, |_, from, local| received.push((from.ip(), local))).unwrap();
+            assert_eq!(received, [(source, Some(local))]);
+        }
     }
 }

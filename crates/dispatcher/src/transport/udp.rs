@@ -1,7 +1,7 @@
 //! A public UDP port.
 //!
-//! Messages to a phone are sent from the port that it uses. Datagrams within a batch are sent in one call when the batch ends,
-//! others at once. If the socket is full, datagrams wait in a bounded queue and keep their order.
+//! Messages to a phone are sent from the address and port that it uses. Datagrams within a batch are sent in one call when the batch
+//! ends, others at once. If the socket is full, datagrams wait in a bounded queue and keep their order.
 
 use std::collections::VecDeque;
 use std::io;
@@ -12,19 +12,23 @@ use parking_lot::Mutex;
 use proxy::Unsent;
 use tokio::net::UdpSocket;
 use tokio::sync::Notify;
+use tracing::debug;
 
-use super::datagrams::{self, Buffers};
+use super::datagrams::{self, Buffers, Datagram};
+use super::source_addresses::SourceAddresses;
 
 pub struct UdpPort {
     socket: UdpSocket,
     limit: usize,
     waiting: Mutex<Waiting>,
     blocked: Notify,
+    /// Only for a socket that is bound to all addresses.
+    sources: Option<Mutex<SourceAddresses>>,
 }
 
 #[derive(Default)]
 struct Waiting {
-    datagrams: VecDeque<(Bytes, SocketAddr)>,
+    datagrams: VecDeque<Datagram>,
     bytes: usize,
     /// The number of batches that have begun and not ended.
     batches: usize,
@@ -35,8 +39,9 @@ const AT_ONCE: usize = 64;
 
 impl UdpPort {
     /// `limit`: bytes that may wait.
-    pub fn new(socket: UdpSocket, limit: usize) -> UdpPort {
-        UdpPort { socket, limit, waiting: Mutex::default(), blocked: Notify::new() }
+    pub fn new(socket: UdpSocket, limit: usize, sources: Option<SourceAddresses>) -> UdpPort {
+        let sources = sources.map(Mutex::new);
+        UdpPort { socket, limit, waiting: Mutex::default(), blocked: Notify::new(), sources }
     }
 
     /// Collects datagrams until [`UdpPort::end_batch`].
@@ -51,16 +56,29 @@ impl UdpPort {
         self.send_waiting(&mut waiting);
     }
 
-    pub fn send(&self, datagram: Bytes, to: SocketAddr) -> Result<(), Unsent> {
+    /// Sends a datagram from the address to which its receiver has sent.
+    pub fn send(&self, bytes: Bytes, to: SocketAddr) -> Result<(), Unsent> {
+        let source = self.sources.as_ref().and_then(|sources| sources.lock().for_phone(to));
+        self.push(Datagram { bytes, to, source })
+    }
+
+    /// Sends a request to a server from the address that the routes choose. A PBX admits the dispatcher by its source address, which
+    /// therefore must not change with what the PBX sends.
+    pub fn request_server(&self, bytes: Bytes, to: SocketAddr) -> Result<(), Unsent> {
+        self.push(Datagram { bytes, to, source: None })
+    }
+
+    fn push(&self, datagram: Datagram) -> Result<(), Unsent> {
+        let length = datagram.bytes.len();
         let mut waiting = self.waiting.lock();
-        if waiting.bytes + datagram.len() > self.limit {
+        if waiting.bytes + length > self.limit {
             self.send_waiting(&mut waiting);
-            if !waiting.datagrams.is_empty() && waiting.bytes + datagram.len() > self.limit {
+            if !waiting.datagrams.is_empty() && waiting.bytes + length > self.limit {
                 return Err(Unsent::Full);
             }
         }
-        waiting.bytes += datagram.len();
-        waiting.datagrams.push_back((datagram, to));
+        waiting.bytes += length;
+        waiting.datagrams.push_back(datagram);
         if waiting.batches == 0 || waiting.datagrams.len() >= AT_ONCE {
             self.send_waiting(&mut waiting);
         }
@@ -83,16 +101,20 @@ impl UdpPort {
             match self.send_some(&waiting.datagrams) {
                 Ok(sent) => waiting.forget(sent),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return self.blocked.notify_one(),
-                // An unreachable address counts as a lost datagram.
-                Err(_) => waiting.forget(1),
+                Err(error) => match waiting.datagrams[0].source.take() {
+                    // This host may have lost the address. A phone without a NAT accepts the datagram from another address too.
+                    Some(source) => debug!(%source, %error, "Cannot send from the address that a phone uses"),
+                    // An unreachable address counts as a lost datagram.
+                    None => waiting.forget(1),
+                },
             }
         }
     }
 
-    fn send_some(&self, datagrams: &VecDeque<(Bytes, SocketAddr)>) -> io::Result<usize> {
-        if datagrams.len() == 1 {
-            let (bytes, to) = &datagrams[0];
-            return self.socket.try_send_to(bytes, *to).map(|_| 1);
+    fn send_some(&self, datagrams: &VecDeque<Datagram>) -> io::Result<usize> {
+        let first = &datagrams[0];
+        if datagrams.len() == 1 && first.source.is_none() {
+            return self.socket.try_send_to(&first.bytes, first.to).map(|_| 1);
         }
         datagrams::send(&self.socket, datagrams.iter().take(AT_ONCE))
     }
@@ -106,13 +128,19 @@ impl UdpPort {
         mut take: impl FnMut(Bytes, SocketAddr),
     ) {
         let mut buffers = Buffers::new(batch);
+        if self.sources.is_some() {
+            buffers = buffers.with_local_addresses();
+        }
         loop {
             if std::future::poll_fn(|cx| self.socket.poll_recv_ready(cx)).await.is_err() {
                 continue;
             }
             let mut guard = None;
             // The socket is empty, or reports the ICMP error of an earlier datagram and remains usable.
-            let received = datagrams::receive(&self.socket, &mut buffers, |bytes, from| {
+            let received = datagrams::receive(&self.socket, &mut buffers, |bytes, from, local| {
+                if let Some((sources, local)) = self.sources.as_ref().zip(local) {
+                    sources.lock().record(bytes, from, local);
+                }
                 guard.get_or_insert_with(&begin);
                 take(Bytes::copy_from_slice(bytes), from);
             });
@@ -128,8 +156,8 @@ impl UdpPort {
 impl Waiting {
     /// Removes the first `count` datagrams.
     fn forget(&mut self, count: usize) {
-        for (bytes, _) in self.datagrams.drain(..count) {
-            self.bytes -= bytes.len();
+        for datagram in self.datagrams.drain(..count) {
+            self.bytes -= datagram.bytes.len();
         }
     }
 }
@@ -240,8 +268,53 @@ mod tests {
         assert_eq!(got, ["1", "2"].map(|each| Some(each.into())));
     }
 
+    #[tokio::test]
+    async fn each_datagram_of_a_batch_has_its_own_source_and_a_request_to_a_server_that_of_the_routes() {
+        let phones = [bound("127.0.0.1:0").await, bound("127.0.0.1:0").await];
+        let [first, second] = phones.each_ref().map(|phone| phone.local_addr().unwrap());
+        let port = on_all_addresses(&[(first, "127.0.0.2"), (second, "127.0.0.3")]).await;
+
+        port.begin_batch();
+        for to in [first, first, second, first] {
+            port.send("NOTIFY".into(), to).unwrap();
+        }
+        port.request_server("OPTIONS".into(), first).unwrap();
+        port.end_batch();
+
+        for expected in ["127.0.0.2", "127.0.0.2", "127.0.0.2", "127.0.0.1"] {
+            assert_eq!(next_source(&phones[0]).await, expected);
+        }
+        assert_eq!(next_source(&phones[1]).await, "127.0.0.3");
+    }
+
+    #[tokio::test]
+    async fn a_datagram_leaves_from_another_address_if_this_host_has_lost_its_source() {
+        let phone = bound("127.0.0.1:0").await;
+        let to = phone.local_addr().unwrap();
+        let port = on_all_addresses(&[(to, "203.0.113.254")]).await;
+
+        port.send("NOTIFY".into(), to).unwrap();
+
+        assert_eq!(next_source(&phone).await, "127.0.0.1");
+        assert_eq!(port.waiting.lock().bytes, 0);
+    }
+
     async fn port(address: &str, limit: usize) -> UdpPort {
-        UdpPort::new(bound(address).await, limit)
+        UdpPort::new(bound(address).await, limit, None)
+    }
+
+    /// Returns a port at which each of the phones has sent to a local address.
+    async fn on_all_addresses(phones: &[(SocketAddr, &str)]) -> UdpPort {
+        let mut sources = SourceAddresses::new(None, 100);
+        for (phone, local) in phones {
+            sources.record(b"SUBSCRIBE", *phone, local.parse().unwrap());
+        }
+        UdpPort::new(bound("0.0.0.0:0").await, 10_000, Some(sources))
+    }
+
+    async fn next_source(phone: &UdpSocket) -> String {
+        let received = tokio::time::timeout(TEST_TIMEOUT, phone.recv_from(&mut [0; 8])).await;
+        received.expect("the datagram arrives").unwrap().1.ip().to_string()
     }
 
     async fn bound(address: &str) -> UdpSocket {

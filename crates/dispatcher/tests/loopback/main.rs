@@ -1,5 +1,6 @@
 //! A whole dispatcher between simulated phones and managers on loopback.
 
+mod all_addresses;
 mod ending;
 mod keeping;
 mod members;
