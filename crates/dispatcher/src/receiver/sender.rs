@@ -202,7 +202,10 @@ impl Sender<'_> {
     ) -> Result<(), Unsent> {
         self.copy(Some(listener), to.transport, to.address, &request);
         let (sent, queue) = match to.transport {
-            Transport::Udp => (self.datagram(listener, request, to.address), Queue::Udp),
+            Transport::Udp => {
+                let port = self.0.ports[listener].as_ref().ok_or(Unsent::Gone);
+                (port.and_then(|port| port.request_server(request, to.address)), Queue::Udp)
+            }
             _ => {
                 (self.0.outbound_connections.send(to, host, request, &self.0.connections), Queue::Connection)
             }
