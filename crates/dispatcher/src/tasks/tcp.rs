@@ -1,6 +1,7 @@
 //! Phones over TCP, with or without TLS (RFC 3261 26.3.1). Phones need no certificate.
 
 use std::io;
+use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -9,9 +10,16 @@ use tokio::time::timeout;
 use crate::tasks::phone::{CLOSE_TIMEOUT, Phone};
 use crate::transport::stream;
 
+/// The side that has opened a connection.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Opener {
+    Phone,
+    Dispatcher,
+}
+
 pub async fn serve(socket: TcpStream, phone: Phone) {
     let (reading, writing) = socket.into_split();
-    exchange(reading, writing, &phone).await;
+    exchange(reading, writing, &phone, Opener::Phone).await;
 }
 
 /// `open` performs the handshake.
@@ -22,7 +30,7 @@ pub async fn serve_tls<S: AsyncRead + AsyncWrite + Unpin>(
     let Some((reading, writing)) = phone.handshake(async { open.await.map(tokio::io::split) }).await else {
         return;
     };
-    exchange(reading, writing, &phone).await;
+    exchange(reading, writing, &phone, Opener::Phone).await;
 }
 
 /// Serves a client on TLS that may be another presence service.
@@ -33,14 +41,23 @@ pub async fn serve_peer_or_phone(tls: tls::PhoneTls, socket: TcpStream, phone: P
     };
     phone.receiver.proxy.lock().set_peer(phone.flow.connection, peer);
     let (reading, writing) = tokio::io::split(stream);
-    exchange(reading, writing, &phone).await;
+    exchange(reading, writing, &phone, Opener::Phone).await;
 }
 
 /// Exchanges SIP over a stream, with Content-Length as framing and line ends as keep-alives (RFC 5626 3.5.1).
-pub async fn exchange(reading: impl AsyncRead + Unpin, mut writing: impl AsyncWrite + Unpin, phone: &Phone) {
+pub async fn exchange(
+    reading: impl AsyncRead + Unpin,
+    mut writing: impl AsyncWrite + Unpin,
+    phone: &Phone,
+    opener: Opener,
+) {
     let receiver = &phone.receiver;
     let limits = &receiver.config.limits.message;
-    let read_timeouts = Some(phone.read_timeouts());
+    // The dispatcher opens its own connections again when it needs them. With pings they would never end, even to a removed PBX.
+    let ping_interval =
+        if opener == Opener::Phone { receiver.config.proxy.keep_alive } else { Duration::ZERO };
+    let read_timeouts =
+        Some(phone.read_timeouts().with_pings(ping_interval, phone.connection.outbox.clone()));
     let read =
         stream::read(reading, limits, read_timeouts, || receiver.batch(), |frame| phone.handle_frame(frame));
     phone.exchange(read, phone.connection.outbox.write_to(&mut writing)).await;

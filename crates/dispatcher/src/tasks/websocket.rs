@@ -81,7 +81,8 @@ async fn read<S: AsyncRead + AsyncWrite + Unpin>(
 ) -> ReadEnd {
     loop {
         let next = match read_timeouts.read(progress(&mut source, partial_bytes)).await {
-            Ok(next) => next,
+            Ok(Some(next)) => next,
+            Ok(None) => continue,
             Err(reason) => return ReadEnd::Refused(reason),
         };
         let message = match next {

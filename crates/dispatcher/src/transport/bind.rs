@@ -14,7 +14,7 @@ use crate::config::{Endpoint, SocketLimits};
 
 /// Connections that the kernel queues until they are accepted.
 const BACKLOG: i32 = 1024;
-/// Silence after which a connection is probed. Load balancers drop connections after some 350 s.
+/// Silence after which TCP probes a connection. Load balancers that forward packets drop connections after some 350 s.
 const IDLE: Duration = Duration::from_secs(120);
 /// Attempts to find a port that is free for both TCP and UDP.
 const ATTEMPTS: usize = 16;

@@ -160,6 +160,31 @@ async fn pings_and_line_ends_are_answered_in_a_websocket() {
     assert_eq!(next(&mut websocket).await.unwrap(), Message::text("\r\n"));
 }
 
+#[tokio::test]
+async fn a_silent_phone_on_tcp_or_tls_gets_pings_and_then_its_notify() {
+    let mut manager = FakeManager::start().await;
+    let listeners = &CONNECTED[..2];
+    let lab =
+        Lab::of(&manager, listeners, |config| config.proxy.keep_alive = Duration::from_millis(25)).await;
+
+    for (n, via) in ["TCP", "TLS"].into_iter().enumerate() {
+        let Phone::Stream(mut phone) = lab.phone(n, listeners[n].0).await else {
+            panic!("{via} is a stream")
+        };
+        phone.write(subscribe(via, via)).await;
+        let subscribe = manager.receive().await;
+
+        for _ in 0..2 {
+            assert_eq!(phone.read_exactly(4).await, b"\r\n\r\n", "{via}");
+        }
+        manager.answer(&subscribe, 200);
+        manager.send(manager.notify(&subscribe, "n1"));
+
+        assert_eq!(phone.receive().await.status(), Some(200));
+        assert_eq!(phone.receive().await.method(), Method::Notify);
+    }
+}
+
 // Load balancers
 
 /// The PROXY header of a phone at 192.0.2.7:40000.

@@ -90,7 +90,8 @@ pub const SETTINGS: &[Setting] = rows! {
     /// are no browsers can send any Origin or none; they are accepted.
     "dispatcher.origins": List(&Text), default("[]");
     /// The interval of inactivity after which a phone on UDP that is registered or subscribes gets an empty datagram (CRLF), so that NATs and
-    /// firewalls keep its flow open. An idle WebSocket gets a ping. 0 turns it off.
+    /// firewalls keep its flow open. A connection that a phone or a proxy has opened gets a ping, so that load balancers keep it open: a
+    /// double CRLF over TCP and TLS, a ping frame over a WebSocket. 0 turns it off.
     "dispatcher.keepalive_seconds": Time(TimeUnit::Seconds), default("25");
     /// Load balancers, as addresses or networks, that begin each connection (TCP, TLS, WebSocket) with a PROXY protocol header, version 2.
     /// Limits, Via and logs then use the phone's address. Connections from these sources without the header are refused, and so are
