@@ -4,6 +4,7 @@
 //! handshakes.
 
 use std::fmt::Display;
+use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +12,7 @@ use std::time::Duration;
 use http_client::{HeaderMap, forwarded};
 use proxy::local_addresses::Flow;
 use sip::{Frame, Transport};
-use tls::LogLimit;
+use tls::{LogLimit, PhoneTls};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -65,6 +66,11 @@ impl Phone {
         };
         self.closed(reason);
         None
+    }
+
+    /// Logs why the TLS handshake of this phone has failed.
+    pub fn log_tls_failure(&self, error: &io::Error) {
+        PhoneTls::log_failure(self.flow.remote.ip(), error);
     }
 
     /// Reads the PROXY protocol header and uses the phone's address in it.

@@ -3,6 +3,7 @@
 use std::io;
 use std::time::Duration;
 
+use futures_util::TryFutureExt;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -27,18 +28,17 @@ pub async fn serve_tls<S: AsyncRead + AsyncWrite + Unpin>(
     open: impl Future<Output = io::Result<S>>,
     phone: Phone,
 ) {
-    let Some((reading, writing)) = phone.handshake(async { open.await.map(tokio::io::split) }).await else {
-        return;
-    };
+    let shake = open.inspect_err(|error| phone.log_tls_failure(error)).map_ok(tokio::io::split);
+    let Some((reading, writing)) = phone.handshake(shake).await else { return };
     exchange(reading, writing, &phone, Opener::Phone).await;
 }
 
 /// Serves a client on TLS that may be another presence service.
 pub async fn serve_peer_or_phone(tls: tls::PhoneTls, socket: TcpStream, phone: Phone) {
-    let Some((stream, peer)) = phone.handshake(tls.accept_peer(socket, &phone.receiver.config.peers)).await
-    else {
-        return;
-    };
+    let shake = tls
+        .accept_peer(socket, &phone.receiver.config.peers)
+        .inspect_err(|error| phone.log_tls_failure(error));
+    let Some((stream, peer)) = phone.handshake(shake).await else { return };
     phone.receiver.proxy.lock().set_peer(phone.flow.connection, peer);
     let (reading, writing) = tokio::io::split(stream);
     exchange(reading, writing, &phone, Opener::Phone).await;

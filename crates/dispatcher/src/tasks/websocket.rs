@@ -42,8 +42,9 @@ pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
     phone: Phone,
 ) {
     let shake = async {
+        let stream = open.await.inspect_err(|error| phone.log_tls_failure(error))?;
         let Upgraded { stream, early, headers } =
-            handshake::upgrade(open.await?, &phone.receiver.config.origins).await?;
+            handshake::upgrade(stream, &phone.receiver.config.origins).await?;
         phone.note_client(&headers);
         let (stream, partial_bytes) = counted(stream, &early);
         let config = config(&phone.receiver.config);

@@ -21,6 +21,7 @@ use tokio_tungstenite::{WebSocketStream, client_async};
 use crate::support::{self, FakeManager, Running, config, ok, parse, request, soon};
 
 mod closing;
+mod failed_handshakes;
 
 const V4: &str = "127.0.0.1:0";
 const V6: &str = "[::1]:0";

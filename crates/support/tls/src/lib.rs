@@ -27,6 +27,7 @@ mod pbx_verifier;
 mod peer;
 mod pem;
 mod phone;
+mod phone_failure;
 mod pipes;
 mod plain_peers;
 mod reason;

@@ -1,8 +1,10 @@
 //! TLS towards phones: the server has a certificate, and requests one only where peers may connect.
 //!
 //! Phones authenticate by SIP digest. There is no ALPN: SIP phones send none, and browsers send that of HTTP.
-//! The caller counts failed handshakes; on a public port they are too frequent for the log.
+//! The caller counts failed handshakes, and passes them to [`PhoneTls::log_failure`], because only the caller knows the phone's address
+//! behind a load balancer.
 
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::{fmt, io};
@@ -11,11 +13,14 @@ use rustls::ServerConfig;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
 use tracing::warn;
 
 use crate::LogLimit;
 use crate::identity::{Identity, provider};
 use crate::peer::{AnyClient, PeerTls};
+use crate::phone_failure::{self, FIRST_BYTES};
+use crate::reason::Reason;
 use crate::watched::{BadFiles, Built, File, Watched};
 
 /// Accepts TLS connections of phones. Clones share the certificate.
@@ -51,7 +56,7 @@ impl PhoneTls {
         socket: TcpStream,
     ) -> impl Future<Output = io::Result<impl AsyncRead + AsyncWrite + Unpin + Send + use<>>> + Send + Unpin + use<>
     {
-        Box::pin(TlsAcceptor::from(self.0.current().for_phones.clone()).accept(socket))
+        Box::pin(handshake(self.0.current().for_phones.clone(), socket))
     }
 
     /// Does the same, but requests a certificate. Returns also the position of the peer whose certificate the client has.
@@ -61,8 +66,7 @@ impl PhoneTls {
         peers: &[PeerTls],
     ) -> io::Result<(impl AsyncRead + AsyncWrite + Unpin + Send + use<>, Option<usize>)> {
         static LOGGED: LogLimit<String> = LogLimit::new();
-        let stream =
-            Box::pin(TlsAcceptor::from(self.0.current().also_for_peers.clone()).accept(socket)).await?;
+        let stream = Box::pin(handshake(self.0.current().also_for_peers.clone(), socket)).await?;
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
         let peer = peers.iter().position(|peer| {
         peer.is_shown(chain).unwrap_or_else(|error| {
@@ -74,12 +78,32 @@ impl PhoneTls {
     });
         Ok((stream, peer))
     }
+
+    /// Logs the cause and the remedy for an error of a handshake, each source and cause once in a while. Port scans and health checks
+    /// are not logged.
+    pub fn log_failure(from: IpAddr, error: &io::Error) {
+        static LOGGED: LogLimit<(IpAddr, &str)> = LogLimit::new();
+        let reason = error.get_ref().and_then(|inner| inner.downcast_ref::<Reason>());
+        if let Some(reason) = reason
+            && LOGGED.admits((from, reason.cause))
+        {
+            warn!(%from, %reason, "No TLS with a phone");
+        }
+    }
 }
 
 impl fmt::Debug for PhoneTls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("TLS")
     }
+}
+
+/// Performs the handshake. The error contains a [`Reason`] if the client may be a phone.
+async fn handshake(config: Arc<ServerConfig>, socket: TcpStream) -> io::Result<TlsStream<TcpStream>> {
+    let mut first = [0; FIRST_BYTES];
+    let length = socket.peek(&mut first).await?;
+    let accepted = TlsAcceptor::from(config).accept(socket).await;
+    accepted.map_err(|error| phone_failure::reason(&error, &first[..length]).map_or(error, io::Error::from))
 }
 
 fn build(files: &[File]) -> Built<Configs> {
