@@ -59,6 +59,27 @@ async fn a_registration_goes_to_the_upstream_over_tcp() {
 }
 
 #[tokio::test]
+async fn a_connection_to_the_upstream_gets_no_pings() {
+    let manager = FakeManager::start().await;
+    let listener = TcpListener::bind(loopback()).await.unwrap();
+    let mut config = before(&manager, &format!("sip:{};transport=tcp", listener.local_addr().unwrap()));
+    config.proxy.keep_alive = Duration::from_millis(25);
+    let server = Running::start(config).await;
+    let mut phone = Stream::connect(server.public).await;
+    phone.write(request(Method::Register, "TCP", phone.address(), "1")).await;
+    let mut registrar = Stream::new(soon(listener.accept()).await.unwrap().0);
+    let register = registrar.receive().await;
+    registrar.write(ok(&register)).await;
+    phone.receive().await;
+
+    // Both connections are silent while the phone gets three pings.
+    phone.read_exactly(12).await;
+    phone.write(request(Method::Register, "TCP", phone.address(), "2")).await;
+
+    assert!(registrar.read_exactly(1).await[0].is_ascii_uppercase(), "a request is next");
+}
+
+#[tokio::test]
 async fn a_reload_replaces_the_upstream_unless_no_listener_can_send_to_the_new_upstream() {
     let manager = FakeManager::start().await;
     let [phone, first, second] = [Phone::new().await, Phone::new().await, Phone::new().await];
