@@ -17,7 +17,7 @@ use tracing::{debug, warn};
 
 use crate::receiver::Receiver;
 use crate::tasks::phone::Phone;
-use crate::tasks::tcp::{self, Opener};
+use crate::tasks::tcp::{self, OpenedBy};
 use crate::transport::bind::keep_alive;
 use crate::transport::outbound_connections::ConnectRequest;
 use crate::virtual_addresses::may_be_virtual;
@@ -50,7 +50,7 @@ pub async fn serve(request: ConnectRequest, receiver: Arc<Receiver>, closing: Ca
                             receiver.config.peers.iter().position(|peer| Some(&peer.host) == host.as_ref());
                         receiver.proxy.lock().set_peer(number, peer);
                         let (reading, writing) = stream.into_split();
-                        tcp::exchange(reading, writing, &phone, Opener::Dispatcher).await;
+                        tcp::exchange(reading, writing, &phone, OpenedBy::Dispatcher).await;
                         true
                     }
                     None => false,
@@ -61,7 +61,7 @@ pub async fn serve(request: ConnectRequest, receiver: Arc<Receiver>, closing: Ca
                     let _ = socket.set_nodelay(true);
                     let _ = keep_alive(&SockRef::from(&socket));
                     let (reading, writing) = socket.into_split();
-                    tcp::exchange(reading, writing, &phone, Opener::Dispatcher).await;
+                    tcp::exchange(reading, writing, &phone, OpenedBy::Dispatcher).await;
                     true
                 }
                 None => false,

@@ -13,14 +13,14 @@ use crate::transport::stream;
 
 /// The side that has opened a connection.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Opener {
+pub enum OpenedBy {
     Phone,
     Dispatcher,
 }
 
 pub async fn serve(socket: TcpStream, phone: Phone) {
     let (reading, writing) = socket.into_split();
-    exchange(reading, writing, &phone, Opener::Phone).await;
+    exchange(reading, writing, &phone, OpenedBy::Phone).await;
 }
 
 /// `open` performs the handshake.
@@ -30,7 +30,7 @@ pub async fn serve_tls<S: AsyncRead + AsyncWrite + Unpin>(
 ) {
     let shake = open.inspect_err(|error| phone.log_tls_failure(error)).map_ok(tokio::io::split);
     let Some((reading, writing)) = phone.handshake(shake).await else { return };
-    exchange(reading, writing, &phone, Opener::Phone).await;
+    exchange(reading, writing, &phone, OpenedBy::Phone).await;
 }
 
 /// Serves a client on TLS that may be another presence service.
@@ -41,7 +41,7 @@ pub async fn serve_peer_or_phone(tls: tls::PhoneTls, socket: TcpStream, phone: P
     let Some((stream, peer)) = phone.handshake(shake).await else { return };
     phone.receiver.proxy.lock().set_peer(phone.flow.connection, peer);
     let (reading, writing) = tokio::io::split(stream);
-    exchange(reading, writing, &phone, Opener::Phone).await;
+    exchange(reading, writing, &phone, OpenedBy::Phone).await;
 }
 
 /// Exchanges SIP over a stream, with Content-Length as framing and line ends as keep-alives (RFC 5626 3.5.1).
@@ -49,13 +49,13 @@ pub async fn exchange(
     reading: impl AsyncRead + Unpin,
     mut writing: impl AsyncWrite + Unpin,
     phone: &Phone,
-    opener: Opener,
+    opened_by: OpenedBy,
 ) {
     let receiver = &phone.receiver;
     let limits = &receiver.config.limits.message;
     // The dispatcher opens its own connections again when it needs them. With pings they would never end, even to a removed PBX.
     let ping_interval =
-        if opener == Opener::Phone { receiver.config.proxy.keep_alive } else { Duration::ZERO };
+        if opened_by == OpenedBy::Phone { receiver.config.proxy.keep_alive } else { Duration::ZERO };
     let read_timeouts =
         Some(phone.read_timeouts().with_pings(ping_interval, phone.connection.outbox.clone()));
     let read =
