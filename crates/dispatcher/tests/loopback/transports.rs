@@ -21,6 +21,7 @@ use tokio_tungstenite::{WebSocketStream, client_async};
 use crate::support::{self, FakeManager, Running, config, ok, parse, request, soon};
 
 mod closing;
+mod failed_handshakes;
 
 const V4: &str = "127.0.0.1:0";
 const V6: &str = "[::1]:0";
@@ -158,6 +159,31 @@ async fn pings_and_line_ends_are_answered_in_a_websocket() {
     websocket.send(Message::text("\r\n")).await.unwrap();
     websocket.send(Message::text("\r\n\r\n")).await.unwrap();
     assert_eq!(next(&mut websocket).await.unwrap(), Message::text("\r\n"));
+}
+
+#[tokio::test]
+async fn a_silent_phone_on_tcp_or_tls_gets_pings_and_then_its_notify() {
+    let mut manager = FakeManager::start().await;
+    let listeners = &CONNECTED[..2];
+    let lab =
+        Lab::of(&manager, listeners, |config| config.proxy.keep_alive = Duration::from_millis(25)).await;
+
+    for (n, via) in ["TCP", "TLS"].into_iter().enumerate() {
+        let Phone::Stream(mut phone) = lab.phone(n, listeners[n].0).await else {
+            panic!("{via} is a stream")
+        };
+        phone.write(subscribe(via, via)).await;
+        let subscribe = manager.receive().await;
+
+        for _ in 0..2 {
+            assert_eq!(phone.read_exactly(4).await, b"\r\n\r\n", "{via}");
+        }
+        manager.answer(&subscribe, 200);
+        manager.send(manager.notify(&subscribe, "n1"));
+
+        assert_eq!(phone.receive().await.status(), Some(200));
+        assert_eq!(phone.receive().await.method(), Method::Notify);
+    }
 }
 
 // Load balancers
