@@ -110,7 +110,7 @@ fn a_change_after_a_lost_notify_is_notified() {
     }
     published(&mut server, 1, "", &noted(1));
 
-    let retransmitted = server.advance(500);
+    let retransmitted = server.advance(1_000);
     let sent = server.accept(retransmitted);
 
     assert_eq!(sent.len(), 2, "the retry, and then the change");

@@ -108,7 +108,7 @@ async fn a_phone_that_closed_its_side_gets_responses_but_no_notify() {
     let (one, other) = (manager.receive().await, manager.receive().await);
     phone.end_sending().await;
 
-    let refused = manager.notify_until_answered(&one).await;
+    let refused = manager.send_until_answered("MESSAGE", &one).await;
     manager.answer(&one, 200);
     manager.answer(&other, 404);
 

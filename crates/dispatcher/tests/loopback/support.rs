@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use dispatcher::{Dispatcher, DispatcherConfig, DispatcherReloader, DispatcherStatus, ManagerAddress};
+use sip::control::FlowReport;
 use sip::{Frame, Message, MessageLimits, Method, Name, ResponseWriter, Secret, StreamFramer};
 use tls::{InternalTls, Protocol};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -126,6 +127,7 @@ impl FakeManager {
                                 let status = if serves.load(Ordering::Relaxed) { 200 } else { 503 };
                                 peer.write(ResponseWriter::new(&ping, status).finish()).await;
                             }
+                            Some(report) if FlowReport::is(&report) => {}
                             Some(message) => {
                                 if answers == Answers::AtOnce && message.is_request() {
                                     peer.write(ok(&message)).await;
@@ -203,13 +205,12 @@ impl FakeManager {
         .into()
     }
 
-    /// Sends large NOTIFYs that the phone does not read, until one is answered: first the buffers of the kernel fill, then the
-    /// queue, and then the connection is closed.
-    pub async fn notify_until_answered(&mut self, subscribe: &Message) -> Message {
+    /// Sends large requests that the phone does not read, until one is answered: first the buffers of the kernel fill, and then the queue.
+    pub async fn send_until_answered(&mut self, method: &str, subscribe: &Message) -> Message {
         let body = "x".repeat(60_000);
         let length = format!("Content-Length: {}\r\n\r\n{body}", body.len());
         let notify = String::from_utf8(self.notify(subscribe, "n1").to_vec()).unwrap();
-        let notify = notify.replace("Content-Length: 0\r\n\r\n", &length);
+        let notify = notify.replace("Content-Length: 0\r\n\r\n", &length).replace("NOTIFY", method);
         loop {
             self.send(notify.clone().into());
             if let Ok(answer) = tokio::time::timeout(Duration::from_millis(1), self.receive()).await {

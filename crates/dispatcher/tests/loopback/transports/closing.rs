@@ -45,7 +45,25 @@ async fn the_connection_of_a_phone_that_does_not_read_is_closed() {
         phone.send(subscribe("TCP", "1")).await;
         let subscribe = manager.receive().await;
 
-        assert_eq!(manager.notify_until_answered(&subscribe).await.status(), Some(430));
+        assert_eq!(manager.send_until_answered("MESSAGE", &subscribe).await.status(), Some(430));
+    }
+}
+
+#[tokio::test]
+async fn notifies_for_a_long_queue_are_refused_and_close_no_connection() {
+    for listener in CONNECTED {
+        let mut manager = FakeManager::start().await;
+        let lab = Lab::of(&manager, &[listener], |_| {}).await;
+        let mut phone = lab.phone(0, listener.0).await;
+        phone.send(subscribe("TCP", "1")).await;
+        let first = manager.receive().await;
+
+        let refused = manager.send_until_answered("NOTIFY", &first).await;
+        phone.send(subscribe("TCP", "2")).await;
+
+        assert_eq!(refused.status(), Some(503));
+        assert!(refused.extension(sip::control::BUSY_CONNECTION).is_some());
+        while !manager.receive().await.is_request() {}
     }
 }
 
