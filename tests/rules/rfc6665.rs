@@ -246,6 +246,33 @@ fn any_other_refusal_of_a_notify_keeps_the_subscription_and_is_retried() {
 }
 
 #[test]
+fn a_refresh_may_be_up_to_half_a_second_late() {
+    for (late, status) in [(200, 200), (499, 200), (500, 481)] {
+        let mut server = Server::open();
+        let (answer, _) = server.subscribed(&subscribe(1, "", PRESENCE));
+
+        server.advance(600_000 + late);
+        let sent = server.receive(&udp(PHONE), &subscribe(2, &to_tag(&answer), PRESENCE));
+
+        assert_eq!(statuses(&sent), [status], "{late} ms late");
+    }
+}
+
+#[test]
+fn the_expiry_of_another_record_does_not_shorten_the_grace_of_a_subscription() {
+    let mut server = Server::open();
+    server.receive(&udp(PHONE), &publish(1, "Event: presence\nExpires: 600\n", OPEN));
+    server.advance(400);
+    let (answer, _) = server.subscribed(&subscribe(1, "", PRESENCE));
+
+    let expired = server.advance(600_200);
+    let sent = server.receive(&udp(PHONE), &subscribe(2, &to_tag(&answer), PRESENCE));
+
+    assert!(body(notify(&expired)).contains("<basic>closed</basic>"), "{expired:?}");
+    assert_eq!(statuses(&sent), [200]);
+}
+
+#[test]
 fn an_expired_subscription_gets_one_last_notify_and_its_refresh_is_answered_481() {
     let mut server = Server::open();
     let (answer, _) = server.subscribed(&subscribe(1, "", PRESENCE));

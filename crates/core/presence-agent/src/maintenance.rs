@@ -47,6 +47,9 @@ struct Takeover {
 const OUTAGE: Duration = Duration::from_secs(5);
 /// How long nothing expires after an outage, so that phones can refresh: the Retry-After of a 503, and a transaction.
 pub(crate) const AFTER_OUTAGE: Duration = Duration::from_secs(40);
+/// How long after its deadline the leader lets a record expire. A subscription can be refreshed until then: Polycom phones refresh
+/// 0.2 s late, and would get 481.
+const EXPIRY_GRACE: Duration = Duration::from_millis(500);
 /// Interval at which an owner commits what it delivered.
 const DELIVERED_EVERY: Duration = Duration::from_secs(1);
 /// Subscriptions moved by one TakeOver command, so that it takes some milliseconds. Few in tests, so that they have several.
@@ -146,7 +149,7 @@ impl Maintenance {
             Waiting::Delivered => self.delivering = false,
             Waiting::Expire => {
                 self.expiring = false;
-                if is_committed && cx.shard.next_deadline().is_some_and(|at| at <= cx.shard.stamp()) {
+                if is_committed && is_expiry_due(cx.shard, cx.shard.stamp()) {
                     cx.outbox.tick_now();
                 }
             }
@@ -165,12 +168,12 @@ impl Maintenance {
     /// Proposes to remove the records that are due. Call it at the leader, while it has the lease. The command has the `term`, so that it
     /// is void in the log of a later leader, which may have decided otherwise.
     pub fn propose_expiry(&mut self, cx: &mut Context<'_>, term: u64) {
-        let due = cx.shard.next_deadline().is_some_and(|at| !cx.shard.is_live(at, cx.now.log));
+        let due = is_expiry_due(cx.shard, cx.now.log);
         let may_propose = cx.status.booted && !self.expiring;
         let expires = due && cx.now.monotonic >= self.expire_from;
         if may_propose && (expires || cx.shard.is_behind_calendar(cx.now.log)) {
             // An Expire up to time 0 removes nothing, and only brings the calendar time of the shard up to date.
-            let upto = if expires { cx.now.log.0 } else { 0 };
+            let upto = if expires { expired_upto(cx.now.log).0 } else { 0 };
             self.expiring = true;
             cx.outbox.propose(Waiting::Expire, Kind::Expire(v1::Expire { upto, term }));
         }
@@ -240,6 +243,16 @@ impl Maintenance {
     }
 }
 
+/// Returns whether the grace of a record is over.
+fn is_expiry_due(shard: &Shard, now: Timestamp) -> bool {
+    shard.next_deadline().is_some_and(|at| !shard.is_live(at, expired_upto(now)))
+}
+
+/// Returns the latest deadline whose grace is over.
+fn expired_upto(now: Timestamp) -> Timestamp {
+    Timestamp(now.0.saturating_sub(EXPIRY_GRACE.as_millis() as u64))
+}
+
 /// Returns the managers that may get subscriptions.
 fn survivors(cx: &Context<'_>, leading: LeaderView<'_>) -> Vec<NodeId> {
     let nodes = cx.shard.nodes().map(|(node, _)| node);
@@ -273,7 +286,7 @@ fn recorded_incarnation(shard: &Shard, node: NodeId) -> u64 {
 /// Returns whether the leader may have to expire a record or to begin a takeover within `time`.
 pub(crate) fn may_be_due_within(time: Duration, shard: &Shard, now: Now, leading: LeaderView<'_>) -> bool {
     let then = Timestamp(now.log.0.saturating_add(time.as_millis() as u64));
-    let expires = shard.next_deadline().is_some_and(|at| !shard.is_live(at, then));
+    let expires = is_expiry_due(shard, then);
     expires || leading.silences.iter().any(|silence| silence.lasted.saturating_add(time) >= TAKEOVER_SILENCE)
 }
 

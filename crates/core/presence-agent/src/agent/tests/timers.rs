@@ -54,14 +54,14 @@ fn a_leader_does_not_rest_beyond_the_time_of_a_takeover() {
 #[test]
 fn a_leader_does_not_rest_beyond_an_expiry() {
     let mut manager = Manager::start(config(true), None);
-    // The entry has a time of a few milliseconds.
+    // The entry has a time of a few milliseconds, and the grace is half a second.
     assert_eq!(manager.request("REGISTER sip:lab.test", "Expires: 60\r\n", ""), 200);
 
-    lead_until(&mut manager, 59_500);
-    assert_eq!(manager.agent.poll_timeout(), Instant(60_000));
-
     lead_until(&mut manager, 60_000);
-    assert_eq!(manager.agent.poll_timeout(), Instant(60_100));
+    assert_eq!(manager.agent.poll_timeout(), Instant(60_500));
+
+    lead_until(&mut manager, 60_500);
+    assert_eq!(manager.agent.poll_timeout(), Instant(60_600));
 }
 
 const ALONE: LeaderView<'static> = LeaderView { term: 1, silences: &[], withdrawn: &[] };
