@@ -174,9 +174,11 @@ impl Server<'_> {
         );
         match (intent, outcome) {
             (_, Outcome::Refused(refusal)) => self.responder.refuse(cx, client, &Refusal::Command(refusal)),
-            (Intent::Publish(_), Outcome::Published { tag, lifetime }) => {
+            (Intent::Publish(publish), Outcome::Published { tag, lifetime }) => {
                 let to_tag = cx.keys.tags.response_tag(client.id.key);
-                let bytes = responses::published(&client.request, &to_tag, tag.as_str(), lifetime.0);
+                // The record may last longer, but a response must not extend the lifetime (RFC 3903 section 6, step 4).
+                let granted = lifetime.0.min(publish.expires);
+                let bytes = responses::published(&client.request, &to_tag, tag.as_str(), granted);
                 self.responder.respond(cx, client, bytes);
             }
             (Intent::Publish(publish), _) if publish.is_notify => {
