@@ -110,6 +110,33 @@ fn the_end_of_a_call_may_be_published_for_less_than_the_minimum() {
 }
 
 #[test]
+fn a_call_ends_with_a_terminated_dialog_that_has_expires_0_and_no_entity_tag() {
+    let mut server = Server::open();
+    server.exchange(&subscribe(1, "", LAMP));
+    server.exchange(&call(1, "", "early"));
+    let end = call(2, "", "terminated").replace("Expires: 600", "Expires: 0");
+
+    let ended = server.receive(&udp(PHONE), &end.replace("Call-ID: pbx", "Call-ID: end"));
+
+    assert_eq!((ended[0].status(), header(&ended[0], Name::Expires)), (Some(200), "0"));
+    assert!(body(&lamp(&mut server, &ended)).contains("<state>terminated</state>"));
+    assert!(server.advance(60_000).is_empty(), "the call does not ring again");
+}
+
+#[test]
+fn expires_0_without_an_entity_tag_neither_ends_another_call_nor_shows_a_live_one() {
+    let mut server = Server::open();
+    server.exchange(&subscribe(1, "", LAMP));
+    server.exchange(&call(1, "", "early"));
+
+    for request in [call(2, "", "terminated").replace("c1", "c2"), call(3, "", "confirmed")] {
+        let (_, notifies) = server.exchange(&request.replace("Expires: 600", "Expires: 0"));
+
+        assert!(notifies.is_empty(), "{notifies:?}");
+    }
+}
+
+#[test]
 fn a_call_that_is_published_twice_ends_with_the_second_publication() {
     let mut server = Server::open();
     let subscribed = server.receive(&udp(PHONE), &subscribe(1, "", LAMP));

@@ -35,6 +35,8 @@ pub(crate) struct PublishRequest {
     pub if_match: String,
     /// In seconds; 0 removes the publication.
     pub expires: u32,
+    /// The request has Expires 0 and no entity-tag, and its document says that calls have ended.
+    ends_calls: bool,
     /// The summary of the body, once that was checked.
     pub summary: DocumentSummary,
     /// As in [`CheckedBody`].
@@ -49,6 +51,9 @@ pub(crate) struct PublishRequest {
 /// How long the publication of a PBX outlasts its lifetime, in seconds. Asterisk refreshes at the expiry, and does not publish
 /// the state again after a 412.
 const GRACE: u32 = 10;
+/// How long the end of a call is stored if it was published with Expires 0, in seconds. Without an entity-tag such a request removes
+/// nothing, so its document must replace the one in which the call rings.
+const END_OF_CALL: u32 = 1;
 /// How long after a document an earlier one of its sender can arrive: the lifetime of a transaction.
 const MAX_REORDERING: Lifetime = Lifetime(32);
 
@@ -79,6 +84,7 @@ impl PublishRequest {
             is_notify,
             if_match,
             expires: 0,
+            ends_calls: false,
             summary,
             subject: String::new(),
             converted: None,
@@ -94,8 +100,12 @@ impl PublishRequest {
     /// Checks the body. This is done after authentication because it is costly.
     pub fn check_body(&mut self, request: &Message) -> Result<(), Refusal> {
         let body = request.body();
+        self.ends_calls = self.expires == 0
+            && self.if_match.is_empty()
+            && self.package.name == package::DIALOG
+            && dialog_info::is_idle(&body);
         // The body of a removal is ignored: it is never stored.
-        if body.is_empty() || self.expires == 0 {
+        if body.is_empty() || self.stored_lifetime() == 0 {
             return Ok(());
         }
         let content_type = request.text(Name::ContentType).unwrap_or_default();
@@ -113,6 +123,11 @@ impl PublishRequest {
             Err(bad) => self.refuse_after_tag_check(Refusal::BadBody(bad.to_string()))?,
         }
         Ok(())
+    }
+
+    /// Returns for how many seconds the document is stored.
+    fn stored_lifetime(&self) -> u32 {
+        if self.ends_calls { END_OF_CALL } else { self.expires }
     }
 
     /// Refuses an initial publication at once. With SIP-If-Match the refusal waits in `flaw`, because a 412 takes
@@ -134,7 +149,7 @@ impl PublishRequest {
         now: Timestamp,
     ) -> v1::Publish {
         let pbx = Some(account).filter(|account| *account != self.presentity.as_str());
-        let mut document = match self.expires {
+        let mut document = match self.stored_lifetime() {
             0 => Bytes::new(),
             _ => self.converted.clone().unwrap_or_else(|| client.request.body()),
         };
@@ -176,7 +191,7 @@ impl PublishRequest {
             event: self.package.name.to_owned(),
             if_match: self.if_match.clone(),
             document,
-            expires: self.expires,
+            expires: self.stored_lifetime(),
             source: client.source.clone(),
             summary: summary::encode(&self.summary),
             call,
