@@ -10,6 +10,7 @@ use super::phone::{PHONE, authorization, body, call, header, nonce, note, watch}
 use super::server::{Server, udp};
 
 const PBX: &str = "198.51.100.9:5060";
+const LAMP: &str = "Event: dialog\nExpires: 600\n";
 const FORWARD: &str = r#"{"forward": {"default": {"always": "200"}}}"#;
 
 #[test]
@@ -37,6 +38,64 @@ fn a_watcher_who_may_see_the_location_can_pick_up_a_call() {
     signed(&mut server, PBX, "pbx", &call("alice", 1, "c", "early"));
 
     assert!(lamp(&mut server, 1).contains("call-id=\"c\""));
+}
+
+#[test]
+fn a_rule_of_the_domain_gives_a_user_the_own_calls_at_once_and_a_colleague_nothing_more() {
+    let mut server = Server::open();
+    server.exchange(&call("alice", 1, "a", "confirmed"));
+    server.exchange(&call("alice", 2, "b", "confirmed"));
+    let (_, own_lamp) = server.exchange(&watch("alice", "alice", 1, "", LAMP));
+    let (_, of_bob) = server.exchange(&watch("bob", "alice", 1, "", LAMP));
+    assert_eq!(call_ids(&own_lamp), [""; 0]);
+
+    let with_rule = store_domain_rules(&mut server, &own_calls_rule(""));
+    let (_, of_carol) = server.exchange(&watch("carol", "alice", 1, "", LAMP));
+    let without_rule = store_domain_rules(&mut server, "");
+
+    for notifies in [&with_rule, &without_rule] {
+        assert_eq!(Vec::from_iter(notifies.iter().map(Message::call_id)), ["alice-alice"]);
+    }
+    assert_eq!(call_ids(&with_rule), ["b", "a"]);
+    assert_eq!(body(&of_carol[0]), body(&of_bob[0]));
+    assert_eq!(call_ids(&without_rule), [""; 0]);
+}
+
+#[test]
+fn a_user_gets_the_own_calls_by_an_alias_and_in_a_list_and_no_calls_of_the_other_entries() {
+    let mut server = Server::with_digest();
+    store_domain_rules(&mut server, &own_calls_rule(""));
+    server.store("team@lab.test", "list", "alice@lab.test bob@lab.test");
+    signed(&mut server, PBX, "pbx", &call("alice", 1, "a", "confirmed"));
+    signed(&mut server, PBX, "pbx", &call("bob", 2, "b", "confirmed"));
+
+    for (watcher, address, expected) in [("alice", "100", "a"), ("alice", "team", "a"), ("bob", "team", "b")]
+    {
+        let request = watch(watcher, address, 1, "", &format!("{LAMP}Supported: eventlist\n"));
+        let sent = signed(&mut server, PHONE, watcher, &request);
+
+        assert_eq!(call_ids(&server.accept(sent)), [expected], "{watcher} watches {address}");
+    }
+}
+
+#[test]
+fn a_rule_about_own_calls_applies_to_its_users_and_until_its_end() {
+    let mut server = Server::open();
+    // The clock of the server begins at 00:16:40.
+    let conditions = "<identity><one id='sip:alice@lab.test'/></identity>\
+        <validity><from>1970-01-01T00:00:00Z</from><until>1970-01-01T00:17:00Z</until></validity>";
+    store_domain_rules(&mut server, &own_calls_rule(conditions));
+    for (user, expected) in [("alice", &["a"][..]), ("bob", &[])] {
+        server.exchange(&call(user, 1, "a", "confirmed"));
+        let (_, notifies) = server.exchange(&watch(user, user, 1, "", LAMP));
+        assert_eq!(call_ids(&notifies), expected, "{user}");
+    }
+
+    let mut ended = server.advance(21_000);
+    ended.extend(server.advance(1_000));
+
+    assert_eq!(ended[0].call_id(), "alice-alice");
+    assert_eq!(call_ids(&ended), [""; 0]);
 }
 
 #[test]
@@ -191,6 +250,25 @@ fn lamp(server: &mut Server, cseq: u32) -> String {
 fn refresh(event: &str, published: &Message) -> String {
     let tag = header(published, Name::SipEtag);
     super::phone::publish(2, &format!("Event: {event}\nExpires: 600\nSIP-If-Match: {tag}\n"), "")
+}
+
+fn own_calls_rule(conditions: &str) -> String {
+    let conditions = format!("<conditions>{conditions}<own-calls xmlns='urn:vedette:policy'/></conditions>");
+    rules("allow", "").replace("<conditions/>", &conditions)
+}
+
+/// Returns the NOTIFYs that the change causes.
+fn store_domain_rules(server: &mut Server, rules: &str) -> Vec<Message> {
+    let mut sent = server.store("@lab.test", "pres-rules", rules);
+    sent.extend(server.advance(100));
+    server.accept(sent)
+}
+
+/// Returns the Call-IDs in the documents of these NOTIFYs.
+fn call_ids(notifies: &[Message]) -> Vec<String> {
+    let bodies: String = notifies.iter().map(body).collect();
+    let values = bodies.split(" call-id=\"").skip(1);
+    values.filter_map(|rest| Some(rest.split_once('"')?.0.to_owned())).collect()
 }
 
 /// Returns rules with one rule for everybody.

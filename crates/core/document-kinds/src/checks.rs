@@ -4,7 +4,7 @@ use bytes::Bytes;
 use calendar::UserCalendar;
 use call_rules::CallRules;
 use presence::package;
-use presence::policy::Ruleset;
+use presence::policy::{Rule, Ruleset};
 use xcap::Usage;
 
 use crate::DocumentSubject;
@@ -12,7 +12,10 @@ use crate::DocumentSubject;
 pub type Checked = Result<Bytes, String>;
 
 pub fn rules(document: Bytes, owner: &DocumentSubject<'_>) -> Checked {
-    Ruleset::check(&document).map_err(|bad| bad.to_string())?;
+    let rules = Ruleset::check(&document).map_err(|bad| bad.to_string())?;
+    if !owner.key.is_domain() && rules.rules().iter().any(Rule::is_about_own_calls) {
+        return Err("own-calls has no effect in the rules of a user; add the rule to the domain".to_owned());
+    }
     schema(document, Usage::PresRules, owner)
 }
 

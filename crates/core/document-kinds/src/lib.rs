@@ -344,6 +344,16 @@ mod tests {
     }
 
     #[test]
+    fn only_a_domain_has_a_rule_about_own_calls() {
+        let rules = "<ruleset xmlns='urn:ietf:params:xml:ns:common-policy'><rule id='a'>\
+                     <conditions><own-calls xmlns='urn:vedette:policy'/></conditions></rule></ruleset>";
+        let domain = DocumentSubject { key: &PresentityKey::of_domain("lab.test"), addresses: &[] };
+
+        assert!(DocumentKind::Rules.check(rules.into(), &domain).is_ok());
+        assert!(check(DocumentKind::Rules, rules).unwrap_err().to_string().contains("to the domain"));
+    }
+
+    #[test]
     fn a_forward_to_any_address_of_the_owner_is_refused() {
         let forward = |to| {
             check(DocumentKind::CallRules, &format!(r#"{{"forward":{{"default":{{"always":"{to}"}}}}}}"#))

@@ -52,8 +52,8 @@ impl LampStates {
             return true;
         }
         // Rules have no permission for forwards.
-        let sees_forwards =
-            matches!(view, View::Colleague { .. }) && part.is_none_or(Permissions::is_everything);
+        let sees_forwards = matches!(view, View::Colleague { .. } | View::OwnCalls)
+            && part.is_none_or(Permissions::is_everything);
         let is_forwarded = || {
             let keys =
                 stored_call_rules::parsed(key, presentity).unwrap_or_default().keys(shown.status_for_calls);

@@ -227,6 +227,15 @@ impl Gate<'_> {
                 || broken(Mutant::RulesIgnored),
             "no rule and no shared mailbox shows more than the tenants allow"
         );
+        let is_own_lamp = watcher == presentity && package.name == package::DIALOG;
+        // With the identifiers a phone takes over a call, which the phone of a removed account must not do.
+        if is_own_lamp
+            && sight == Sight::Everything
+            && !is_barred
+            && self.shows_own_calls(watcher, addresses, state)
+        {
+            return self.caches.documents.composed(presentity, package, View::OwnCalls, None, state);
+        }
         self.caches.documents.shown_to(watcher, presentity, package, state, sight, self.now)
     }
 
@@ -330,6 +339,20 @@ impl Gate<'_> {
     fn may_ask(&self, watcher: &str, presentity: &str, package: &Package) -> bool {
         let is_private = package.is_private && watcher != presentity && !self.env.config.open;
         !is_private && self.may_reach(watcher, domain_of(presentity))
+    }
+
+    /// Returns whether a rule of the domain gives this user each of its own calls. `state` is that of the user.
+    fn shows_own_calls(
+        &mut self,
+        user: &str,
+        addresses: &[PresentityKey],
+        state: Option<&Presentity>,
+    ) -> bool {
+        let aliases = addresses.iter().chain(self.shard.aliases(user));
+        let aliases: Vec<_> = aliases.map(PresentityKey::as_str).collect();
+        let user = (&PresentityKey::restored(user), state);
+        let now = self.shard.calendar_time(self.now);
+        self.caches.rules.show_own_calls(self.shard, &self.env.tenancy.catalogue, &aliases, user, now)
     }
 
     /// Returns whether the operator lets the watcher see this mailbox. That needs no approval, and the rules about presence do not apply.

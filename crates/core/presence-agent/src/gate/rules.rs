@@ -135,19 +135,35 @@ impl Rules {
         let is_from_client = own.iter().flatten().any(|rules| rules.is_from_client());
         let permit = own.and_then(|rules| self.decide(key, rules, watcher, presentity, now)).or_else(|| {
             let domain = PresentityKey::of_domain(key.domain());
-            let log = if catalogue.documents().has_moved(&domain, DocumentKind::Rules) {
-                Log::Catalogue
-            } else {
-                Log::Group
-            };
-            let rules =
-                self.parsed(&domain, log, |kind| shard.current_document(catalogue, &domain, kind), now)?;
+            let rules = self.of_domain(shard, catalogue, &domain, now)?;
             self.decide(&domain, rules, watcher, presentity, now)
         });
         let handling = Handling::Confirm;
         let shows = Permissions::default();
         let unlisted = Permit { handling, shows, rules: Vec::new(), is_default: false };
         permit.or((is_from_client && watcher.confirms_unlisted).then_some(unlisted))
+    }
+
+    /// Returns whether the rules of its domain give a user each of its own calls.
+    pub fn show_own_calls(
+        &mut self,
+        shard: &Shard,
+        catalogue: &Catalogue,
+        aliases: &[&str],
+        user: (&PresentityKey, Option<&Presentity>),
+        now: Timestamp,
+    ) -> bool {
+        let (key, _) = user;
+        let domain = PresentityKey::of_domain(key.domain());
+        let Some(rules) = self.of_domain(shard, catalogue, &domain, now).flatten() else { return false };
+        self.note_next_change(&domain, &rules, now);
+        let sphere = rules.depends_on_sphere().then(|| sphere(user)).flatten();
+        rules.shows_own_calls(&policy::Watcher {
+            address: key.as_str(),
+            aliases,
+            sphere: sphere.as_deref(),
+            now,
+        })
     }
 
     /// Evaluates the rules of `key` for a watcher of `presentity`.
@@ -161,14 +177,32 @@ impl Rules {
     ) -> Option<Permit> {
         let is_default = key.is_domain();
         let Some(rules) = rules else { return Some(Permit::without_rules()) };
-        if let Some(at) = rules.next_change(now) {
-            self.deadlines.insert((at, key.clone()));
-        }
+        self.note_next_change(key, &rules, now);
         let sphere = rules.depends_on_sphere().then(|| sphere(presentity)).flatten();
         let Watcher { address, aliases, confirms_unlisted: _ } = *watcher;
         let verdict = rules.decide(&policy::Watcher { address, aliases, sphere: sphere.as_deref(), now })?;
         let rules = verdict.rules.into_iter().map(str::to_owned).collect();
         Some(Permit { handling: verdict.handling, shows: verdict.shows, rules, is_default })
+    }
+
+    /// Records when one of the rules begins or ends, so that the watchers are compared again then.
+    fn note_next_change(&mut self, key: &PresentityKey, rules: &Ruleset, now: Timestamp) {
+        if let Some(at) = rules.next_change(now) {
+            self.deadlines.insert((at, key.clone()));
+        }
+    }
+
+    /// Returns the rules of a domain, if it has any.
+    fn of_domain(
+        &mut self,
+        shard: &Shard,
+        catalogue: &Catalogue,
+        domain: &PresentityKey,
+        now: Timestamp,
+    ) -> Option<Readable> {
+        let has_moved = catalogue.documents().has_moved(domain, DocumentKind::Rules);
+        let log = if has_moved { Log::Catalogue } else { Log::Group };
+        self.parsed(domain, log, |kind| shard.current_document(catalogue, domain, kind), now)
     }
 
     /// Returns the rules of a presentity or domain, if it has any.

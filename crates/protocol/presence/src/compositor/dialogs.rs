@@ -5,20 +5,22 @@
 //! terminated one.
 //!
 //! Calls are reported in two ways: as dialogs, and as a status such as "on the phone". The lamp shows either.
+//!
+//! [`View::OwnCalls`] has a `<dialog>` for each call instead, as long as a source reports dialogs.
+
+use std::collections::BTreeSet;
 
 use sip::Uri;
 
-use super::joining::CallReports;
+use super::joining::{CallReports, ReportedDialog};
 use super::sources::{self, Sources};
 use super::{Composed, Contribution, View};
 use crate::call::{CallPhase, LiveCall};
-use crate::format::dialog_info::{self, CallDialog, DialogState, Direction, RemoteParty};
+use crate::format::dialog_info::{self, CallDialog, DialogState, Direction, LAMP_ID, RemoteParty};
+use crate::format::ids::fnv1a;
 use crate::format::pidf::DocumentLimits;
 use crate::status::Status;
 use crate::time::Timestamp;
-
-/// The id of the dialog that watchers receive.
-const ID: &str = "call";
 
 /// Composes the document of `entity`. `dialogs` are dialog-info documents, `statuses` PIDF documents. `is_lit`: without a call
 /// the lamp shows an answered one.
@@ -30,11 +32,17 @@ pub fn compose(
     is_lit: bool,
 ) -> Composed {
     let reports = CallReports::parse(dialogs);
+    if view == View::OwnCalls {
+        let calls = own_calls(reports.itemised(statuses));
+        if !calls.is_empty() {
+            return written(entity, &calls);
+        }
+    }
     let foremost = reports.joined(statuses).into_iter().next();
     let statuses = sources::read(&reports.counted(statuses), &DocumentLimits::COMPOSED);
     let statuses = Sources::of(&statuses);
     let idle = CallDialog {
-        id: ID.into(),
+        id: LAMP_ID.into(),
         identifiers: None,
         direction: None,
         state: DialogState::Terminated,
@@ -51,7 +59,7 @@ pub fn compose(
         (None, None) if is_lit => CallDialog { state: DialogState::Confirmed, ..idle },
         (None, None) => idle,
     };
-    shown.id = ID.into();
+    shown.id = LAMP_ID.into();
     // The identifiers of an answered call would let anyone replace its phone.
     if shown.state != DialogState::Early || !matches!(view, View::Colleague { .. }) {
         shown.identifiers = None;
@@ -63,8 +71,7 @@ pub fn compose(
         let target = target.map(Into::into).or(shown.identifiers.as_ref().map(|_| entity.into()));
         shown.remote = RemoteParty { target: target.filter(|_| can_pick_up), ..RemoteParty::default() };
     }
-    let (document, version_at) = dialog_info::write(entity, &[shown]);
-    Composed { version_at: Some(version_at), ..Composed::of(document) }
+    written(entity, &[shown])
 }
 
 /// Returns the status that dialogs cause.
@@ -98,6 +105,30 @@ pub fn calls(
         _ => return Vec::new(),
     };
     vec![LiveCall { direction, phase, since: time_of(&sources.get(source).contribution), other_party: None }]
+}
+
+/// Returns the dialogs of [`View::OwnCalls`], each with an id that is unique and lasts for the call (RFC 4235 section 4.1.1). The
+/// id of a source is neither: two phones may choose the same id, and a PBX has one id for whichever call its lamp shows.
+fn own_calls(calls: Vec<ReportedDialog<'_>>) -> Vec<CallDialog<'_>> {
+    let mut used = BTreeSet::new();
+    let mut dialogs = Vec::new();
+    for ReportedDialog { dialog, .. } in calls {
+        let mut id = match &dialog.identifiers {
+            Some(identifiers) => fnv1a([&identifiers.call_id, "\0", &identifiers.local_tag]),
+            None => fnv1a([&dialog.id]),
+        };
+        // The early dialogs of a forked call differ only in their remote tags.
+        while !used.insert(id) {
+            id = id.wrapping_add(1);
+        }
+        dialogs.push(CallDialog { id: format!("{id:x}").into(), is_parked: false, ..dialog });
+    }
+    dialogs
+}
+
+fn written(entity: &str, dialogs: &[CallDialog<'_>]) -> Composed {
+    let (document, version_at) = dialog_info::write(entity, dialogs);
+    Composed { version_at: Some(version_at), ..Composed::of(document) }
 }
 
 /// Returns a target that is a feature code and the presentity's own number, such as `sip:**102@pbx`. Other targets may name the caller.

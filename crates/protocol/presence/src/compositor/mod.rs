@@ -137,6 +137,8 @@ pub enum View {
     Watcher,
     /// For a watcher of the same domain, who may pick up calls, and perhaps see who the other party is.
     Colleague { sees_remote: bool },
+    /// For the presentity itself, if a rule of its domain allows it: each call with its identifiers, instead of a lamp.
+    OwnCalls,
     /// For the presentity itself: everything, with the locations that have not expired at this time.
     Presentity(Timestamp),
 }
@@ -186,7 +188,7 @@ pub fn compose_view(view: View, entity: &str, contributions: &[Contribution], re
     }
     let mut page = Page::with_room();
     page.locations = match view {
-        View::Watcher | View::Colleague { .. } => None,
+        View::Watcher | View::Colleague { .. } | View::OwnCalls => None,
         View::Presentity(now) => Some(now),
     };
     let services = Services::of(&sources, entity, reachable, &mut page);

@@ -61,6 +61,8 @@ pub enum Direction {
     Recipient,
 }
 
+/// The id of the dialog in a document for watchers that has only one.
+pub(crate) const LAMP_ID: &str = "call";
 /// The RFC's schema has `pval`, its examples `pvalue`.
 const HELD: &str = "<param pname=\"+sip.rendering\" pval=\"no\"/>";
 /// RFC 4235 has no state for a parked call. FreeSWITCH ends the local target with this parameter.
@@ -236,25 +238,33 @@ pub fn is_idle(document: &[u8]) -> bool {
 }
 
 /// Narrows the composed document `lamp` to one dialog, of which the first of `reports` that has it gives the state. The result is as
-/// of [`write`]; `None` if `lamp` shows nothing else.
+/// of [`write`]; `None` if `lamp` is idle.
 pub fn select<'r>(
     lamp: &[u8],
     reports: impl Iterator<Item = &'r [u8]>,
     selector: Selector<'_>,
 ) -> Option<(Bytes, usize)> {
     let lamp = DialogInfo::parse(lamp, &DocumentLimits::COMPOSED).ok()?;
-    let shown = lamp.dialogs().find(|dialog| dialog.state != DialogState::Terminated)?;
+    let live: Vec<_> = lamp.dialogs().filter(|dialog| dialog.state != DialogState::Terminated).collect();
+    if live.is_empty() {
+        return None;
+    }
+    let entity = lamp.markup.root().attribute("entity")?;
     let reports: Vec<_> =
         reports.filter_map(|report| DialogInfo::parse(report, &DocumentLimits::COMPOSED).ok()).collect();
     let selected = reports.iter().flat_map(DialogInfo::dialogs).find(|dialog| selector.matches(dialog));
-    if selected.as_ref().is_some_and(|selected| selected.state == shown.state && selector.matches(&shown)) {
-        return None;
+    // Only the lamp has the details that this watcher may see.
+    let is_selected = |shown: &CallDialog<'_>| {
+        selector.matches(shown) && selected.as_ref().is_some_and(|selected| selected.state == shown.state)
+    };
+    if let Some(shown) = live.into_iter().find(is_selected) {
+        return Some(write(&entity, &[CallDialog { id: LAMP_ID.into(), ..shown }]));
     }
     let (state, direction, is_held) = selected.map_or((DialogState::Terminated, None, false), |dialog| {
         (dialog.state, dialog.direction, dialog.is_held)
     });
     let dialog = CallDialog {
-        id: shown.id,
+        id: LAMP_ID.into(),
         identifiers: None,
         direction,
         state,
@@ -262,7 +272,7 @@ pub fn select<'r>(
         is_parked: false,
         remote: RemoteParty::default(),
     };
-    Some(write(&lamp.markup.root().attribute("entity")?, &[dialog]))
+    Some(write(&entity, &[dialog]))
 }
 
 /// Writes a composed document for a watcher who knows the presentity as `entity`. The result is as of [`write`].

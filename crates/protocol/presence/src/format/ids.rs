@@ -38,7 +38,7 @@ impl Ids {
 }
 
 /// FNV-1a: equal on every node and in every build, unlike the hashers of std.
-pub(super) fn fnv1a<const N: usize>(parts: [&str; N]) -> u64 {
+pub(crate) fn fnv1a<const N: usize>(parts: [&str; N]) -> u64 {
     let bytes = parts.iter().flat_map(|part| part.bytes());
     bytes.fold(0xCBF2_9CE4_8422_2325, |hash, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01B3)

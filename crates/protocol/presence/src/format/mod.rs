@@ -7,7 +7,7 @@
 pub mod dialog_info;
 pub(crate) mod encoding;
 pub mod feature_event;
-mod ids;
+pub(crate) mod ids;
 pub(crate) mod lexis;
 mod location;
 pub(crate) mod markup;

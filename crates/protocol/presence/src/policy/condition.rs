@@ -23,6 +23,9 @@ pub enum Condition {
     },
     /// The watcher has no address, or hides it (OMA XDM, `<ocp:anonymous-request>`).
     Anonymous,
+    /// The rule is only about what users see of their own calls (`<vedette:own-calls>`); see [`super::Ruleset::shows_own_calls`].
+    /// It is a condition and not a permission, so that a release that does not know it applies the rule to no watcher.
+    OwnCalls,
     /// A condition of a stored document that is not supported. It never holds.
     Unsupported,
 }
@@ -76,10 +79,13 @@ impl Condition {
         Some(except)
     }
 
-    /// Returns whether the condition holds, except for identities. `is_listed`: a rule of the document includes the watcher.
+    /// Returns whether the condition holds, except for those that select watchers. `is_listed`: a rule of the document includes the watcher.
     pub(super) fn holds(&self, watcher: &Watcher<'_>, is_listed: bool) -> bool {
         match self {
-            Condition::Identity(_) | Condition::ExternalList { .. } | Condition::Anonymous => true,
+            Condition::Identity(_)
+            | Condition::ExternalList { .. }
+            | Condition::Anonymous
+            | Condition::OwnCalls => true,
             Condition::Sphere(spheres) => watcher
                 .sphere
                 .is_some_and(|current| spheres.iter().any(|sphere| is_same_sphere(sphere, current))),

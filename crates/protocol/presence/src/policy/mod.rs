@@ -168,14 +168,22 @@ impl Ruleset {
 
     /// Returns the combination of the rules that apply to the watcher; `None` if there is none.
     pub fn decide(&self, watcher: &Watcher<'_>) -> Option<Verdict<'_>> {
+        Ruleset::combine(self.rules.iter().filter(|rule| !rule.is_about_own_calls()), watcher)
+    }
+
+    /// Returns whether a user who watches his or her own lamp gets each call with its identifiers (RFC 4235 section 3.7.2).
+    pub fn shows_own_calls(&self, user: &Watcher<'_>) -> bool {
+        let verdict = Ruleset::combine(self.rules.iter().filter(|rule| rule.is_about_own_calls()), user);
+        verdict.is_some_and(|verdict| verdict.handling == Handling::Allow)
+    }
+
+    fn combine<'r>(rules: impl Iterator<Item = &'r Rule>, watcher: &Watcher<'_>) -> Option<Verdict<'r>> {
         let addresses = std::iter::once(&watcher.address).chain(watcher.aliases);
         let parties: Vec<_> = addresses.filter_map(|address| Party::of(address)).collect();
-        let inclusions: Vec<_> = self.rules.iter().map(|rule| rule.inclusion(&parties)).collect();
-        let is_listed = inclusions.iter().flatten().any(|inclusion| *inclusion > Inclusion::Absent);
-        let applicable: Vec<(&Rule, Option<Inclusion>)> = self
-            .rules
-            .iter()
-            .zip(inclusions)
+        let inclusions: Vec<_> = rules.map(|rule| (rule, rule.inclusion(&parties))).collect();
+        let is_listed = inclusions.iter().any(|(_, inclusion)| *inclusion > Some(Inclusion::Absent));
+        let applicable: Vec<(&Rule, Option<Inclusion>)> = inclusions
+            .into_iter()
             .filter(|(_, inclusion)| *inclusion != Some(Inclusion::Absent))
             .filter(|(rule, _)| rule.conditions.iter().all(|condition| condition.holds(watcher, is_listed)))
             .collect();
@@ -217,6 +225,10 @@ impl Ruleset {
 }
 
 impl Rule {
+    pub fn is_about_own_calls(&self) -> bool {
+        self.conditions.contains(&Condition::OwnCalls)
+    }
+
     /// Returns whether the rule is one of OMA Presence XDM, where an `allow` without transformations shows everything. That
     /// standard fixes the ids of its rules.
     fn is_of_oma(&self) -> bool {

@@ -20,6 +20,7 @@ const COMMON_POLICY: &str = "urn:ietf:params:xml:ns:common-policy";
 const PRES_RULES: &str = "urn:ietf:params:xml:ns:pres-rules";
 pub(super) const GEOLOCATION_POLICY: &str = "urn:ietf:params:xml:ns:geolocation-policy";
 pub(super) const OMA_COMMON_POLICY: &str = "urn:oma:xml:xdm:common-policy";
+pub(super) const VEDETTE_POLICY: &str = "urn:vedette:policy";
 
 /// What happens to a condition or an identity that is not supported.
 #[derive(Clone, Copy, PartialEq)]
@@ -93,6 +94,7 @@ fn condition(node: Node, unknown: Unknown) -> Result<Condition, BadDocument> {
             Condition::Sphere(value.split_ascii_whitespace().map(str::to_owned).collect())
         }
         (COMMON_POLICY, "validity") => Condition::Validity(periods(node)?),
+        (VEDETTE_POLICY, "own-calls") => Condition::OwnCalls,
         (OMA_COMMON_POLICY, "other-identity") => Condition::OtherIdentity,
         (OMA_COMMON_POLICY, "anonymous-request") => Condition::Anonymous,
         (OMA_COMMON_POLICY, "external-list") => {

@@ -382,6 +382,25 @@ fn a_condition_or_an_exception_that_names_any_address_of_a_watcher_names_the_wat
 }
 
 #[test]
+fn a_rule_about_own_calls_and_the_other_rules_do_not_affect_each_other() {
+    let own_calls = rule("own", "<many><except id='sip:bob@lab.test'/></many>", "allow", "")
+        .replace("</identity>", "</identity><own-calls xmlns='urn:vedette:policy'/>");
+    let others = rule("others", "<many domain='lab.test'/>", "allow", "<pr:provide-all-attributes/>");
+    let shows_own_calls = |rules: &Ruleset, address| {
+        rules.shows_own_calls(&Watcher { address, aliases: &[], sphere: None, now: moment(CHRISTMAS_EVE) })
+    };
+
+    let stored = ruleset(&format!("{own_calls}{others}")).document();
+    let both = Ruleset::check(stored.as_bytes()).unwrap();
+
+    assert!(shows_own_calls(&both, "alice@lab.test"));
+    assert!(!shows_own_calls(&both, "bob@lab.test"));
+    assert!(!shows_own_calls(&ruleset(&others), "alice@lab.test"));
+    assert_eq!(applicable(&both, "alice@lab.test", None, CHRISTMAS_EVE), "others");
+    assert_eq!(decide(&both, "eve@other.test"), None);
+}
+
+#[test]
 fn a_condition_that_is_not_supported_is_refused_before_it_is_stored() {
     for (conditions, name) in [
         ("<ocp:media-list/>", "media-list"),

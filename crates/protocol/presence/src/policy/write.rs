@@ -1,6 +1,6 @@
 //! Writes rules as a document, valid by the schemas of RFC 4745 and RFC 5025.
 
-use super::read::{GEOLOCATION_POLICY, OMA_COMMON_POLICY};
+use super::read::{GEOLOCATION_POLICY, OMA_COMMON_POLICY, VEDETTE_POLICY};
 use super::{
     Condition, Except, Granted, Handling, Occurrence, Period, Permissions, Rule, Ruleset, UserInput, Watchers,
 };
@@ -86,6 +86,7 @@ impl Writer {
                 anchors.iter().for_each(|anchor| self.empty("ocp:entry", &[("anc", anchor)]));
                 self.end("ocp:external-list");
             }
+            Condition::OwnCalls => self.empty("vedette:own-calls", &[("xmlns:vedette", VEDETTE_POLICY)]),
             // The condition itself would be refused when the document is stored.
             Condition::Unsupported => {
                 self.condition(&Condition::Validity(vec![Period {

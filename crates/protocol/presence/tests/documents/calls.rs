@@ -2,7 +2,10 @@
 
 use presence::call::{CallPhase, LiveCall};
 use presence::compositor::{Contribution, SourceOrigin, View, dialogs};
-use presence::format::dialog_info::{Direction, MAX_CALLS, is_idle, merge, with_times, without_times};
+use presence::format::dialog_info::{
+    DialogInfo, Direction, MAX_CALLS, Selector, is_idle, merge, select, with_times, without_times,
+};
+use presence::format::pidf::DocumentLimits;
 use presence::status::Status;
 use presence::time::Timestamp;
 
@@ -161,6 +164,85 @@ fn the_number_of_calls_is_limited() {
     let many: Vec<_> = (0..50).map(|id: u32| dialog(&id.to_string(), "confirmed", "")).collect();
 
     assert_eq!(calls(&[observed(&info(&many.concat()))]).len(), MAX_CALLS);
+}
+
+#[test]
+fn own_calls_have_the_identifiers_of_the_phone_whichever_way_reports_them() {
+    let seen = info(&[identified("a", "confirmed", BOB), identified("b", "confirmed", HELD)].concat());
+    let hint = info(&dialog("ami", "confirmed", ""));
+    let legs = info(&[dialog("1", "confirmed", BOB), dialog("2", "confirmed", HELD)].concat());
+    let other_leg = info(&identified("of-the-pbx", "confirmed", BOB));
+    let published = Contribution { origin: SourceOrigin::Device, ..source("phone", &seen) };
+    for (case, reports) in [
+        ("observed", vec![observed(&seen)]),
+        ("published", vec![published]),
+        ("a hint of AMI", vec![source("vedette-ami:a", &hint), observed(&seen)]),
+        ("the legs of a switch", vec![source("vedette-ami:a", &legs), observed(&seen)]),
+        ("the lamp of a PBX", vec![source("vedette-pbx:a", &other_leg), observed(&seen)]),
+    ] {
+        let shown = own_calls(&reports);
+
+        assert_eq!(shown.matches("<dialog ").count(), 2, "{case}: {shown}");
+        for (call_id, detail) in [("a", "Bob"), ("b", "+sip.rendering")] {
+            let identifiers = format!("call-id=\"{call_id}\" local-tag=\"phone\" remote-tag=\"other\"");
+            let is_shown = shown.lines().any(|line| line.contains(&identifiers) && line.contains(detail));
+            assert!(is_shown, "{case}: {shown}");
+        }
+    }
+}
+
+#[test]
+fn the_id_of_an_own_call_is_unique_and_lasts_for_the_call() {
+    let ids = |dialogs: &[String]| -> Vec<String> {
+        let shown = own_calls(&[observed(&info(&dialogs.concat()))]);
+        let shown = DialogInfo::parse(shown.as_bytes(), &DocumentLimits::COMPOSED).unwrap();
+        shown.dialogs().map(|dialog| dialog.id.into_owned()).collect()
+    };
+    let fork = identified("a", "early", "").replace("<dialog id='a'", "<dialog id='fork'");
+
+    let ringing = ids(&[identified("a", "early", "")]);
+    let with_another = ids(&[identified("a", "confirmed", ""), identified("b", "early", "")]);
+    let forked = ids(&[identified("a", "early", ""), fork]);
+
+    assert_eq!(ringing[0], with_another[1]);
+    assert_ne!(with_another[0], with_another[1]);
+    assert_ne!(forked[0], forked[1]);
+}
+
+#[test]
+fn without_a_dialog_the_own_view_is_the_lamp() {
+    let busy = Status::document(Some(Status::OnThePhone), ENTITY, None, &[]);
+    for statuses in [vec![], vec![source("crm", &busy)]] {
+        let [own, lamp] =
+            [View::OwnCalls, View::Watcher].map(|view| dialogs::compose(view, ENTITY, &[], &statuses, false));
+
+        assert_eq!(own, lamp);
+    }
+}
+
+#[test]
+fn a_subscription_to_one_of_the_own_calls_gets_that_call_alone() {
+    let seen = info(&[identified("a", "confirmed", ""), identified("b", "confirmed", "")].concat());
+    let shown = own_calls(&[observed(&seen)]);
+    for call_id in ["a", "b"] {
+        let selector = Selector { call_id, local_tag: "phone", remote_tag: "" };
+
+        let (narrowed, _) = select(shown.as_bytes(), [&seen[..]].into_iter(), selector).unwrap();
+
+        let narrowed = String::from_utf8_lossy(&narrowed);
+        assert_eq!(narrowed.matches("<dialog ").count(), 1, "{narrowed}");
+        assert!(narrowed.contains(&format!("call-id=\"{call_id}\"")), "{narrowed}");
+    }
+}
+
+fn own_calls(reports: &[Contribution]) -> String {
+    String::from_utf8_lossy(&dialogs::compose(View::OwnCalls, ENTITY, reports, &[], false).document).into()
+}
+
+fn identified(call_id: &str, state: &str, parties: &str) -> String {
+    let identifiers =
+        format!("<dialog id='{call_id}' call-id='{call_id}' local-tag='phone' remote-tag='other'>");
+    format!("{identifiers}<state>{state}</state>{parties}</dialog>")
 }
 
 fn calls(reports: &[Contribution]) -> Vec<LiveCall> {
