@@ -32,7 +32,8 @@ pub struct Policy {
     /// Exceptions from the watchers, with commas between them
     #[arg(long, value_name = "WATCHER")]
     except: Vec<String>,
-    /// What they see: everything, or some of availability, activities, note, ..., location
+    /// What they see: everything, or some of availability, activities, note, ..., location. Or own-calls, in a rule of a domain: the
+    /// Call-ID and the tags of their own calls
     #[arg(long, value_name = "PART", value_delimiter = ',')]
     shows: Vec<String>,
     /// The rule applies from this time on, such as 2026-03-01 in UTC, or '2026-03-01 08:00 Europe/Vienna'
@@ -131,25 +132,28 @@ pub async fn policy(
         |text: &String| if text.contains(['@', '*']) { text.clone() } else { format!("{text}@{domain}") };
     let names = watchers.iter().map(|text| spellings(text, domain).unwrap_or_else(|_| vec![whole(text)]));
     let mut names: Vec<_> = names.flatten().collect();
+    let rule = Rule { shows: Some(shows).filter(|shows| !shows.is_empty()), from, until, ..Rule::default() };
     // The rule about these watchers always has the same id, so that a new one replaces it.
-    let id = id(&names);
+    let id = id(&names) + if rule.is_about_own_calls() { "_own_calls" } else { "" };
     names.extend(watchers.iter().map(whole));
     let rules = match args.handling {
         None => client.call(routes::RULES.at([&owner])).await?,
-        Some(Handling::Remove) => match leave_other_rules(client, &owner, &id, &names, |_| false).await? {
-            Some(rules) if rules.rules.iter().all(|rule| rule.id != id) => rules,
-            _ => client.call(routes::REMOVE_RULE.at([&owner, &id])).await?,
-        },
+        Some(Handling::Remove) => {
+            let stays = |present: &Rule| is_of_other_kind(present, &rule);
+            match leave_other_rules(client, &owner, &id, &names, stays).await? {
+                Some(rules) if rules.rules.iter().all(|rule| rule.id != id) => rules,
+                _ => client.call(routes::REMOVE_RULE.at([&owner, &id])).await?,
+            }
+        }
         Some(handling) => {
             let handling = handling.in_rule();
-            let shows = Some(shows).filter(|shows| !shows.is_empty());
             let sent = |texts: &[String]| {
                 let sent = texts.iter().map(|text| for_server(text, domain)).collect::<Result<Vec<_>, _>>();
                 sent.map(|sent| sent.concat()).map_err(|bad| Failure::Usage(bad.to_string()))
             };
             check_exceptions(&watchers, &except, domain)?;
             let (watchers, except) = (sent(&watchers)?, sent(&except)?);
-            let rule = Rule { watchers, except, shows, from, until, handling, ..Rule::default() };
+            let rule = Rule { watchers, except, handling, ..rule };
             set(client, &owner, id, &rule, &names).await?
         }
     };
@@ -164,7 +168,8 @@ async fn set(
     rule: &Rule,
     names: &[String],
 ) -> Result<Rules, Failure> {
-    let stays = |present: &Rule| is_timed(rule) && stays_beside(present, rule);
+    let stays =
+        |present: &Rule| is_of_other_kind(present, rule) || is_timed(rule) && stays_beside(present, rule);
     let present =
         if is_timed(rule) { client.call(routes::RULES.at([owner])).await?.rules } else { Vec::new() };
     let id = match present.iter().any(|present| present.id == id && stays(present)) {
@@ -188,6 +193,12 @@ async fn set(
     }
 
     Ok(rules)
+}
+
+/// Returns whether only one of the rules is about own calls. Such rules do not replace each other: turning own calls on must not remove
+/// a rule that hides something from the same users.
+fn is_of_other_kind(one: &Rule, other: &Rule) -> bool {
+    one.is_about_own_calls() != other.is_about_own_calls()
 }
 
 fn is_timed(rule: &Rule) -> bool {

@@ -34,7 +34,7 @@ pub fn pidf_with_location() -> String {
 pub fn dialog_info(party: &str) -> String {
     format!(
         "<dialog-info xmlns='urn:ietf:params:xml:ns:dialog-info' version='0' state='full' entity='sip:{OWNER}'>\
-         <dialog id='d' call-id='c' local-tag='l' remote-tag='r' direction='recipient'><state>confirmed</state>\
+         <dialog id='d' call-id='marker-call-id' local-tag='l' remote-tag='r' direction='recipient'><state>confirmed</state>\
          <remote><identity display='{party}'>sip:{party}@far.test</identity><target uri='sip:{party}@far.test'/></remote>\
          </dialog></dialog-info>"
     )

@@ -73,7 +73,7 @@ pub const INTRUSION: &str = "intrusion";
 /// Each event package, with the things that a subscription shows.
 pub const PACKAGES: [(&str, &[Thing]); 7] = [
     ("presence", &[Availability, Status, Note, Location]),
-    ("dialog", &[Status, OtherParty]),
+    ("dialog", &[Status, OtherParty, CallId]),
     ("message-summary", &[Mailbox]),
     ("as-feature-event", &[ForwardTarget]),
     ("presence.winfo", &[Watchers]),

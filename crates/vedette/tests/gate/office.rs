@@ -138,6 +138,7 @@ let token = json!({ "name": format!("{reader:?}"), "role": role, "scope": scope,
         let block = |watcher: &str| json!({ "watchers": [watcher], "handling": "block" });
         self.put(&format!("/v1/rules/{OWNER}/shared"), block("shared@far.test"));
         self.put("/v1/rules/@vedette.test/shared", block("marker-domain-rule@far.test"));
+        self.put("/v1/rules/@vedette.test/own-calls", json!({ "handling": "allow", "shows": ["own-calls"] }));
         self.put(&format!("/v1/lists/{TEAM}"), json!({ "entries": [OWNER] }));
         self.put(&format!("/v1/lists/{ALL}"), json!({ "entries": [TEAM] }));
         self.put(&format!("/v1/lists/{PARTNERS}"), json!({ "entries": [TEAM, OWNER, OWNERS_NUMBER] }));

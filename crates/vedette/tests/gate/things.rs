@@ -16,6 +16,8 @@ pub enum Thing {
     Note,
     Location,
     OtherParty,
+    /// The Call-ID of an answered call, while a rule of the domain shows all users their own calls.
+    CallId,
     /// The direction and the state of a call.
     CallValue,
     /// The other party in the value of a call, while the tenant hides other parties.
@@ -109,6 +111,7 @@ pub const RIGHTS: &[Row] = &[
     row(PrivateMeeting,  &["marker-private-meeting"],                 &[],                                                  &[KEEPERS]),
     row(Location,        &["marker-location"],                        &[&[Owner, OwnersToken, Family]],                     &[]),
     row(OtherParty,      &["marker-party"],                           &[&[Owner]],                                          &[KEEPERS]),
+    row(CallId,          &["marker-call-id"],                         &[&[Owner]],                                          &[&[OwnersToken]]),
     row(CallValue,       &["\"state\":\"talking\"", "state: \"talking\""], &[KEEPERS, FOLLOWERS],                           &[FRIENDS]),
     row(HiddenPartyValue, &["\"number\":\"marker-party", "number: \"marker-party"], &[],                                    &[]),
     // `/v1/explain` shows the keepers the owner's own lamp.

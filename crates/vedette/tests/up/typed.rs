@@ -155,3 +155,19 @@ fn explain_recommends_the_event_of_blf_keys_only_for_another_event() {
     assert!(recommends("presence"));
     assert!(!recommends("dialog"));
 }
+
+#[test]
+fn a_rule_about_own_calls_and_another_rule_about_the_same_users_do_not_replace_each_other() {
+    let server = VEDETTE.up(&["--managers", "1"]);
+    let policy = |line: &str| {
+        let words = ["policy", "vedette.test"].into_iter().chain(line.split(' '));
+        let rules = server.ctl(&words.collect::<Vec<_>>());
+        (rules.contains("confirm"), rules.contains("own-calls"))
+    };
+
+    assert_eq!(policy("confirm *"), (true, false));
+    assert_eq!(policy("allow * --shows own-calls"), (true, true));
+    assert_eq!(policy("remove *"), (false, true));
+    assert_eq!(policy("confirm *"), (true, true));
+    assert_eq!(policy("remove * --shows own-calls"), (true, false));
+}

@@ -183,6 +183,11 @@ fn rule(
         let hint = "use allow, polite-block, confirm or block";
         ApiError::bad_request(format!("the handling {:?} is unknown", sent.handling.as_str()), hint)
     })?;
+    let is_about_own_calls = sent.is_about_own_calls();
+    if is_about_own_calls && (handling != Handling::Allow || sent.shows.iter().flatten().count() > 1) {
+        let hint = "write a rule that allows only own-calls, and another rule for the rest";
+        return Err(ApiError::bad_request("own-calls is not about what other watchers see", hint));
+    }
     let mut watchers = read_watchers(&sent.watchers, domain, doubts)?;
     if watchers.is_empty() {
         // A program that removes the last name from its list means nobody.
@@ -192,6 +197,9 @@ fn rule(
     let except = read_watchers(&sent.except, domain, doubts)?;
     let from_named = apply_exceptions(&mut watchers, except, aliases)?;
     let mut conditions = vec![Condition::Identity(watchers)];
+    if is_about_own_calls {
+        conditions.push(Condition::OwnCalls);
+    }
     if !sent.spheres.is_empty() {
         conditions.push(Condition::Sphere(sent.spheres));
     }
@@ -207,6 +215,7 @@ fn rule(
         conditions.push(Condition::excluding(from_named));
     }
     let shows = match &sent.shows {
+        _ if is_about_own_calls => Permissions::default(),
         None if handling == Handling::Allow => Permissions::everything(),
         shows => permissions(shows.as_deref().unwrap_or_default())?,
     };
@@ -319,7 +328,7 @@ fn permissions(shows: &[String]) -> Result<Permissions, ApiError> {
             LOCATION => permissions.location = true,
             name => {
                 let attribute = PresenceAttribute::parse(name).ok_or_else(|| {
-                    let hint = "use everything, or some of availability, activities, note, mood, place-type, sphere, location";
+                    let hint = "use everything, or some of availability, activities, note, mood, place-type, sphere, location; or own-calls alone";
                     ApiError::bad_request(format!("{name:?} is nothing that a rule can show"), hint)
                 })?;
                 list.named.insert(attribute);
@@ -381,11 +390,15 @@ fn written(rule: &Rule) -> json::Rule {
             Condition::OtherIdentity | Condition::ExternalList { .. } | Condition::Anonymous => {
                 (has_identity, written.has_more) = (true, true);
             }
+            Condition::OwnCalls => {}
             Condition::Unsupported => written.has_more = true,
         }
     }
     if !has_identity {
         written.watchers.push("*".to_owned());
+    }
+    if rule.is_about_own_calls() {
+        return json::Rule { shows: Some(vec![json::Rule::OWN_CALLS.to_owned()]), ..written };
     }
     let shows = shown(&rule.shows);
     written.has_more |= permissions(&shows).ok().as_ref() != Some(&rule.shows);
@@ -477,6 +490,7 @@ mod tests {
             r#"{"id":"a","watchers":["*"],"handling":"allow","shows":["availability","activities","note","location"]}"#,
             r#"{"id":"a","watchers":["*"],"handling":"confirm","spheres":["work"],"from":"2026-03-01T08:00:00Z"}"#,
             r#"{"id":"a","watchers":["*"],"handling":"allow","shows":[]}"#,
+            r#"{"id":"a","watchers":["*"],"except":["sip:b@x"],"handling":"allow","shows":["own-calls"]}"#,
             r#"{"id":"a","watchers":["sip:a@x","sip:b@x"],"except":["sip:b@x"],"handling":"confirm"}"#,
         ] {
             let stored = Ruleset::new(vec![rule(sent(text), "lab.test").unwrap()]).unwrap().document();
@@ -499,6 +513,8 @@ mod tests {
             (r#"{"id":"a","handling":"deny"}"#, "deny"),
             (r#"{"id":"a","watchers":[],"handling":"allow"}"#, "no watchers"),
             (r#"{"id":"a","watchers":["*"],"handling":"allow","shows":["all"]}"#, "all"),
+            (r#"{"id":"a","handling":"allow","shows":["own-calls","note"]}"#, "own-calls"),
+            (r#"{"id":"a","handling":"block","shows":["own-calls"]}"#, "own-calls"),
             (r#"{"id":"a","watchers":["*"],"handling":"allow","until":"tomorrow"}"#, "tomorrow"),
         ] {
             let error = rule(sent(text), "lab.test").unwrap_err().to_string();

@@ -65,7 +65,8 @@ pub struct Rule {
     #[schema(value_type = String, pattern = "allow|polite-block|confirm|block")]
     pub handling: RuleHandling,
     /// What the watcher sees: `everything`, or some of `availability`, `activities`, `note`, `mood`, `place-type`, `sphere`, ...; and
-    /// `location`. Absent with `allow`: everything; empty: nothing.
+    /// `location`. Absent with `allow`: everything; empty: nothing. With `own-calls` alone, a rule of a domain is only about what
+    /// these users see of themselves: each call with its Call-ID and tags.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shows: Option<Vec<String>>,
     /// The rule applies while the presentity is in one of these spheres, such as `work`.
@@ -80,6 +81,15 @@ pub struct Rule {
     /// The rule has conditions or permissions that only XCAP can change.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_more: bool,
+}
+
+impl Rule {
+    /// The value of `shows` in a rule about what users see of their own calls.
+    pub const OWN_CALLS: &str = "own-calls";
+
+    pub fn is_about_own_calls(&self) -> bool {
+        self.shows.iter().flatten().any(|name| name.trim().eq_ignore_ascii_case(Rule::OWN_CALLS))
+    }
 }
 
 /// `GET /v1/explain`.

@@ -20,7 +20,7 @@ const PATH: &str = "/admin/rules";
 const AUDIENCES: [(&str, &str); 3] =
     [("colleagues", "All colleagues"), ("everybody", "Everybody"), ("named", "Certain people")];
 /// The handling, and after a colon what the rule shows.
-const EFFECTS: [(&str, &str); 7] = [
+const EFFECTS: [(&str, &str); 8] = [
     ("allow:everything", "Status and note"),
     ("allow:everything, location", "Status, note and location"),
     ("allow:availability, activities", "The status, without the note"),
@@ -28,6 +28,7 @@ const EFFECTS: [(&str, &str); 7] = [
     ("confirm", "Nothing until the person agrees"),
     ("polite-block", "Always “unavailable”"),
     ("block", "Nothing: they are refused"),
+    ("allow:own-calls", "Their own calls, so that an app can take a call over"),
 ];
 
 /// `rule` in the query is the id of the rule in the form; without it the form adds a rule.

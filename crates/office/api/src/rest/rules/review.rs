@@ -172,6 +172,7 @@ mod tests {
     fn rules_that_each_apply_get_no_warning() {
         for rules in [
             [("allow", "*", ""), ("block", "bob", "")],
+            [("block", "*@y", ""), ("allow", "*", r#", "shows": ["own-calls"]"#)],
             [("allow", "bob", r#", "shows": ["note"]"#), ("allow", "bob", "")],
             [("allow", "*", r#", "except": "*@y""#), ("block", "*@y", "")],
             [("block", "*@y", ""), ("allow", "*", r#", "except": "*@y""#)],
