@@ -14,7 +14,7 @@ use crate::context::{Context, Outbox};
 use crate::environment::Environment;
 use crate::features::ownership::{Ownership, rank_of};
 use crate::notifier::Notifier;
-use crate::shard::{Level, RecentChanges, Shard};
+use crate::shard::{Level, RecentChanges, Shard, Subscription};
 use crate::values::{LeaderView, Now};
 
 /// When each task is due next. A command is proposed again only after the previous one ended.
@@ -47,9 +47,6 @@ struct Takeover {
 const OUTAGE: Duration = Duration::from_secs(5);
 /// How long nothing expires after an outage, so that phones can refresh: the Retry-After of a 503, and a transaction.
 pub(crate) const AFTER_OUTAGE: Duration = Duration::from_secs(40);
-/// How long after its deadline the leader lets a record expire. A subscription can be refreshed until then: Polycom phones refresh
-/// 0.2 s late, and would get 481.
-const EXPIRY_GRACE: Duration = Duration::from_millis(500);
 /// Interval at which an owner commits what it delivered.
 const DELIVERED_EVERY: Duration = Duration::from_secs(1);
 /// Subscriptions moved by one TakeOver command, so that it takes some milliseconds. Few in tests, so that they have several.
@@ -250,7 +247,7 @@ fn is_expiry_due(shard: &Shard, now: Timestamp) -> bool {
 
 /// Returns the latest deadline whose grace is over.
 fn expired_upto(now: Timestamp) -> Timestamp {
-    Timestamp(now.0.saturating_sub(EXPIRY_GRACE.as_millis() as u64))
+    Timestamp(now.0.saturating_sub(Subscription::GRACE.as_millis() as u64))
 }
 
 /// Returns the managers that may get subscriptions.

@@ -184,10 +184,11 @@ impl Notifier {
         let withheld = |cause: &str| log_subscription!(Some(subscription), cause, "Withheld a NOTIFY");
         // A NOTIFY states the remaining lifetime in whole seconds, so in the last second the phone would refresh too late. Wait: the
         // refresh, or else the last NOTIFY, brings the change.
-        let left = subscription.expires_at.0.saturating_sub(cx.now.log.0);
-        if !is_forced && (1..1_000).contains(&left) {
+        let ends_at = Duration::from_millis(subscription.expires_at.0) + Subscription::GRACE;
+        let left = ends_at.saturating_sub(Duration::from_millis(cx.now.log.0));
+        if !is_forced && !left.is_zero() && left < Subscription::GRACE + Duration::from_secs(1) {
             withheld("the subscription expires within a second");
-            return self.retry_later(cx, id, Some(Duration::from_millis(left)));
+            return self.retry_later(cx, id, Some(left));
         }
         let rates = self.pacing.rates(id, subscription);
         if !is_forced && rates.is_some_and(|rates| self.pacing.holds(id, rates, cx.now.monotonic)) {

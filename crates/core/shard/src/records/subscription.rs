@@ -2,6 +2,7 @@
 //! epoch.
 
 use std::fmt;
+use std::time::Duration;
 
 use mutants::{Mutant, broken};
 use placement::{NodeId, PresentityKey, Slot};
@@ -82,6 +83,10 @@ impl Subscription {
 
     /// The number of epochs, so that CSeqs stay below 2^31.
     pub const EPOCHS: u32 = 1 << (31 - Subscription::CSEQ_BITS);
+
+    /// How long after its deadline the leader lets a record expire. A subscription can be refreshed until then: Polycom phones refresh
+    /// 0.2 s late, and would get 481.
+    pub const GRACE: Duration = Duration::from_millis(500);
 
     /// How long an ended subscription is kept, in seconds: 64*T1 is 32 s, for the final NOTIFY and for late copies
     /// of the request that ended it.
