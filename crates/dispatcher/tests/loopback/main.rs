@@ -99,7 +99,7 @@ async fn a_notify_for_a_closed_connection_is_answered_430() {
 }
 
 #[tokio::test]
-async fn a_phone_that_closed_its_side_gets_responses_but_no_notify() {
+async fn a_phone_that_closed_its_side_gets_responses_but_no_requests() {
     let mut manager = FakeManager::start().await;
     let server = Running::in_front_of(&[&manager]).await;
     let mut phone = Stream::connect(server.public).await;
@@ -114,8 +114,8 @@ async fn a_phone_that_closed_its_side_gets_responses_but_no_notify() {
 
     assert_eq!(refused.status(), Some(430));
     let mut received = phone.receive().await;
-    // A NOTIFY may still arrive before the dispatcher reads the end.
-    while received.method() == Method::Notify {
+    // A request may still arrive before the dispatcher reads the end.
+    while received.is_request() {
         received = phone.receive().await;
     }
     assert_eq!((received.status(), phone.receive().await.status()), (Some(200), Some(404)));

@@ -96,7 +96,8 @@ limits! {
     /// Metric: vedette_dispatcher_connections_closed_total{reason="no_descriptor"}.
     reserved_descriptors: usize => dispatcher.reserved_descriptors, default("256");
     /// Queued bytes to one connection: it is closed, because the phone reads too slowly. From half of this size on, NOTIFYs wait at their
-    /// managers. The connection of a trusted peer carries many phones, and is closed only at 4 MiB.
+    /// managers. The connection of a trusted peer carries many phones, and is closed only at 4 MiB. A NOTIFY that waits counts as
+    /// `queue="notifies"` in `vedette_dispatcher_queue_full_total`.
     /// Metric: vedette_dispatcher_connections_closed_total{reason="slow_reader"}.
     connection_queue: Size => dispatcher.connection_queue, default(r#""256KiB""#), floor(4 << 10), not_zero();
     /// Queued bytes to all connections: those with a queue are closed when more is added.
