@@ -58,8 +58,11 @@ class Cluster:
         for number, address in enumerate(addresses, 1):
             roles[f"dispatcher-{number}"] = {"dispatcher": {"listen": [f"{address}:5060"], "inner": f"127.0.0.1:700{number}"}}
             if CERTIFICATE.exists():
-                roles[f"dispatcher-{number}"]["dispatcher"]["listeners"] = [{"transport": "tls", "bind": f"{address}:5061"}]
+                [listener] = shared["dispatcher"].get("listeners", [{"transport": "tls"}])
+                roles[f"dispatcher-{number}"]["dispatcher"]["listeners"] = [listener | {"bind": f"{address}:5061"}]
         self.probes = {name: f"{addresses[0]}:{port}" for port, name in enumerate(roles, 8080 - list(roles).index("http"))}
+        # A balancer asks each dispatcher at its own address.
+        self.probes |= {f"dispatcher-{number}": f"{address}:8090" for number, address in enumerate(addresses, 1)}
         self.processes: dict[str, Process] = {}
         for name, own in roles.items():
             settings = merged(merged(shared, {"http": {"listen": self.probes[name]}}), own)

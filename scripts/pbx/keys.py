@@ -74,6 +74,8 @@ class DeskPhone:
     def __init__(self, user: str, proxy: str, domain: str = DOMAIN, transport: str = "udp") -> None:
         self.user, self.domain, self.password = user, domain, password(user)
         self.keys: dict[str, Key] = {}
+        # The dialog, the header lines and the 2xx of each `watch`.
+        self.subscriptions: dict[Key, tuple[sip.Dialog, list[str], sip.Message]] = {}
         self.answers: dict[str, queue.Queue[sip.Message]] = {}
         self.tags: dict[tuple[str, str], str] = {}
         # The branch of the last request, by Call-ID, and the branches that have a provisional response.
@@ -87,8 +89,14 @@ class DeskPhone:
     def watch(self, name: str, event: str = "dialog") -> Key:
         dialog = self.dialog(name)
         key = self.keys[dialog.call_id] = Key(name)
-        self.succeed(dialog, "SUBSCRIBE", [f"Event: {event}", f"Accept: application/{ACCEPT[event]}", "Expires: 3600"])
+        lines = [f"Event: {event}", f"Accept: application/{ACCEPT[event]}", "Expires: 3600"]
+        self.subscriptions[key] = (dialog, lines, self.succeed(dialog, "SUBSCRIBE", lines))
         return key
+
+    def refresh(self, key: Key) -> None:
+        dialog, lines, first_answer = self.subscriptions[key]
+        dialog.established(first_answer)
+        self.succeed(dialog, "SUBSCRIBE", lines)
 
     def watch_list(self, name: str, entries: Sequence[str]) -> dict[str, Key]:
         dialog = self.dialog(name)
@@ -114,6 +122,9 @@ class DeskPhone:
     def dialog(self, name: str) -> sip.Dialog:
         return sip.Dialog(f"sip:{self.user}@{self.domain}", f"sip:{name}" if "@" in name else f"sip:{name}@{self.domain}")
 
+    def contact_in(self, dialog: sip.Dialog) -> str:
+        return self.contact
+
     def succeed(self, dialog: sip.Dialog, method: str, lines: Sequence[str] = (), body: str = "") -> sip.Message:
         answer = self.ask(dialog, method, lines, body)
         if not is_success(answer):
@@ -136,7 +147,7 @@ class DeskPhone:
     def transact(self, dialog: sip.Dialog, method: str, lines: Sequence[str], body: str) -> sip.Message:
         branch = self.branches[dialog.call_id] = sip.new_branch()
         answers = self.answers[branch] = queue.Queue()
-        lines = [*dialog.routes, *dialog.lines(method), self.contact, *lines]
+        lines = [*dialog.routes, *dialog.lines(method), self.contact_in(dialog), *lines]
         for number, pause in enumerate(sip.TIMER_E):
             is_ringing = method == "INVITE" and branch in self.proceeding
             if number == 0 or (self.flow.transport == "udp" and not is_ringing):

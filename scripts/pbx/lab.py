@@ -17,12 +17,14 @@ ROOT = Path(__file__).resolve().parents[2]
 HERE = Path(__file__).resolve().parent
 DOMAIN, SECOND_DOMAIN = "acme.example", "globex.example"
 VEDETTE, SECOND_DISPATCHER, PBX, PHONES = "192.0.2.10", "192.0.2.11", "192.0.2.20", "192.0.2.30"
+# An edge proxy, a balancer or a NAT, in the scenarios that add such a host.
+EDGE = "192.0.2.40"
 EXTENSIONS = ("100", "101", "102", "103", "104", "105")
 # In seconds: the longest time for what should happen at once, and for the start of a program.
 SOON, START = 15, 90
 # The servers of a scenario listen for TLS if these files exist.
 CERTIFICATE, KEY = Path("lab.crt"), Path("lab.key")
-RECIPE_PAGES = ("pbx.md", "pbx-asterisk.md", "pbx-freeswitch.md", "pbx-kamailio.md", "pbx-opensips.md", "pbx-special.md")
+RECIPE_PAGES = ("pbx.md", "pbx-asterisk.md", "pbx-freeswitch.md", "pbx-kamailio.md", "pbx-opensips.md", "pbx-special.md", "sbc.md")
 
 
 class Failed(Exception):
@@ -30,7 +32,7 @@ class Failed(Exception):
 
 
 class Process:
-    """A program with its children. `host` is `vedette`, `pbx`, or None for the host of the phones and of this script."""
+    """A program with its children. `host` is a name of `add_host`, or None for the host of the phones and of this script."""
 
     def __init__(self, name: str, host: str | None, command: Sequence[str | Path], **environment: str) -> None:
         self.name, self.log, self.environment = name, Path(f"{name}.log"), environment
@@ -67,19 +69,25 @@ def create_network() -> None:
     commands = ["mount --bind hosts /etc/hosts", "mount --bind resolv.conf /etc/resolv.conf", "mount -t tmpfs none /run"]
     commands += ["ip link set lo up", "ip link add lan up type bridge", f"ip address add {PHONES}/24 dev lan"]
     commands += ["ip route add default dev lan"]  # Without one, linphone considers the network down.
-    for host, addresses in (("vedette", (VEDETTE, SECOND_DISPATCHER)), ("pbx", (PBX,))):
-        commands += [f"ip netns add {host}", f"ip link add {host} up master lan type veth peer name eth0 netns {host}"]
-        commands += [f"ip -n {host} link set {link} up" for link in ("lo", "eth0")]
-        commands += [f"ip -n {host} address add {address}/24 dev eth0" for address in addresses]
     for command in commands:
         run(*command.split())
+    add_host("vedette", VEDETTE, SECOND_DISPATCHER)
+    add_host("pbx", PBX)
     if os.environ.get("TRACE"):
         Process("dumpcap", None, ["dumpcap", "-i", "lan", "-w", "trace.pcapng"]).await_start(Path("trace.pcapng").exists)
 
 
+def add_host(host: str, *addresses: str) -> None:
+    commands = [f"ip netns add {host}", f"ip link add {host} up master lan type veth peer name eth0 netns {host}"]
+    commands += [f"ip -n {host} link set {link} up" for link in ("lo", "eth0")]
+    commands += [f"ip -n {host} address add {address}/24 dev eth0" for address in addresses]
+    for command in commands:
+        run(*command.split())
+
+
 def create_certificate() -> None:
-    """Creates one self-signed certificate for the PBX and the dispatchers."""
-    names = ",".join(f"IP:{address}" for address in (VEDETTE, SECOND_DISPATCHER, PBX))
+    """Creates one self-signed certificate for the PBX, the dispatchers and the edge."""
+    names = ",".join(f"IP:{address}" for address in (VEDETTE, SECOND_DISPATCHER, PBX, EDGE))
     subject = ["-subj", f"/CN={DOMAIN}", "-addext", f"subjectAltName={names}"]
     run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", *subject, "-keyout", KEY, "-out", CERTIFICATE)
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the recipes of docs/pbx*.md, docs/federation.md and docs/tutorial.md against real PBXs and softphones."""
+"""Runs the recipes of docs/pbx*.md, docs/sbc.md, docs/federation.md and docs/tutorial.md against real PBXs, proxies and softphones."""
 
 import os
 import shutil
@@ -17,12 +17,15 @@ sys.path.insert(1, os.path.join(os.path.dirname(__file__), ".."))
 # ruff: noqa: E402
 import asterisk
 import day
+import edges
 import event_socket
 import federation
 import lab
 import links
 import office
+import outages
 import recipes
+import softphones
 import tutorial
 
 USAGE = """Usage: run.py [SCENARIO[:STEP,...]]...
@@ -39,11 +42,18 @@ A scenario `table-*` prints each cell that differs, and fails unless differences
 whole table in table.md. Its steps, where the PBX has the feature:
   {day}
 
+The steps of `edge-*` (idle only with HAProxy):
+  {edges}
+
+The steps of `outages-*` (probe only over UDP; restart is that of the dispatcher, reboot that of the phones):
+  {outages}
+
 From the environment:
   BIN=FILE              the vedette binary [built by cargo build --release]; `speed` needs an optimised one and an idle machine
-  ASTERISK, KAMAILIO, BARESIP, LINPHONEC=FILE
+  ASTERISK, KAMAILIO, HAPROXY, BARESIP, LINPHONEC=FILE
                         the programs [from PATH]. In Debian 12: baresip-core linphone-cli openssl kamailio
-                        kamailio-{{presence,sqlite,tls,utils,json}}-modules
+                        kamailio-{{presence,sqlite,tls,utils,json}}-modules haproxy nftables conntrack
+  PJSUA2=FILE           a Python that has the module pjsua2 [this one]; `.ci/install pbx` provides one
   ASTERISK_ROOT=FOLDER  in place of ASTERISK: the folder of unpack-asterisk.sh, for systems without an Asterisk package
   FREESWITCH, OPENSIPS=FILE
                         the installed programs [from PATH]; without them their scenarios are reported as not run. freeswitch.xml,
@@ -73,6 +83,16 @@ def play_day(product: str, variant: str, steps: list[str]) -> bool:
     has_passed = play_steps(steps, lambda name: day.STEPS[name](people), people.reset)
     people.table.write()
     return has_passed and not people.table.has_failed
+
+
+def play_edge(product: str, transport: str, steps: list[str]) -> bool:
+    edge = edges.Edge(product, transport)
+    return play_steps(steps, lambda name: edges.STEPS[name](edge), edge.await_start)
+
+
+def play_outages(transport: str, steps: list[str]) -> bool:
+    site = outages.Site(transport)
+    return play_steps(steps, lambda name: outages.STEPS[name](site), site.reset)
 
 
 def play_steps(steps: list[str], play_step: Callable[[str], None], reset: Callable[[], None]) -> bool:
@@ -141,6 +161,26 @@ SCENARIOS |= {
     for product, variants in TABLES.items()
     for variant in variants.split()
 }
+EDGES = {"Kamailio": "udp tcp tls", "HAProxy": "tcp tls"}
+SCENARIOS |= {
+    f"edge-{name.lower()}-{transport}": Scenario(
+        f"Vedette behind {name}, over {transport.upper()}",
+        (name.lower(), "openssl"),
+        partial(play_edge, name.lower(), transport),
+        edges.steps_of(name.lower()),
+    )
+    for name, transports in EDGES.items()
+    for transport in transports.split()
+}
+SCENARIOS |= {
+    f"outages-{transport}": Scenario(
+        f"softphones on {transport.upper()} through a cut line, a new port and restarts",
+        ("pjsua2", "baresip", "linphonec", "nft", "conntrack", "sysctl"),
+        partial(play_outages, transport),
+        outages.steps_of(transport),
+    )
+    for transport in ("udp", "tcp")
+}
 # Debian has no packages of these programs.
 OPTIONAL = ("freeswitch", "opensips")
 
@@ -162,7 +202,8 @@ def main(arguments: list[str]) -> int:
         return play(arguments[1])
     if {"-h", "--help"} & set(arguments):
         lines = [f"  {name:21} {scenario.summary} [{', '.join(scenario.needs)}]" for name, scenario in SCENARIOS.items()]
-        print(USAGE.format(scenarios="\n".join(lines), steps=", ".join(office.STEPS), day=", ".join(day.STEPS)), end="", flush=True)
+        steps = {"steps": [*office.STEPS], "day": [*day.STEPS], "edges": [*edges.STEPS], "outages": [*outages.STEPS]}
+        print(USAGE.format(scenarios="\n".join(lines), **{name: ", ".join(names) for name, names in steps.items()}), end="", flush=True)
         return 0
     chosen = arguments or default_scenarios()
     if problem := find_problem(chosen):
@@ -196,7 +237,8 @@ def find_problem(chosen: list[str]) -> str | None:
             return f"{name} is given twice: write its steps as {name}:STEP,STEP"
         names.add(name)
         needs |= set(SCENARIOS[name].needs)
-    missing = [name for name in sorted(needs) if not (asterisk.asterisk_command() if name == "asterisk" else lab.program(name))]
+    finders = {"asterisk": asterisk.asterisk_command, "pjsua2": softphones.pjsua2_python}
+    missing = [name for name in sorted(needs) if not (finders[name]() if name in finders else lab.program(name))]
     if "BIN" in os.environ and not shutil.which(os.path.abspath(os.environ["BIN"])):
         missing.append(f"BIN={os.environ['BIN']}")
     return f"not found: {', '.join(missing)}" if missing else None
@@ -208,7 +250,8 @@ def prepare_environment() -> dict[str, str]:
         subprocess.run(["cargo", "build", "--release", "--locked"], cwd=lab.ROOT, check=True)
         os.environ["BIN"] = str(lab.ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "release/vedette")
     paths = {name: os.path.abspath(os.environ[name]) for name in ("BIN", "ASTERISK_ROOT") if name in os.environ}
-    paths |= {name.upper(): path for name in ("asterisk", "kamailio", "baresip", "linphonec", *OPTIONAL) if (path := lab.program(name))}
+    programs = ("asterisk", "kamailio", "haproxy", "baresip", "linphonec", "pjsua2", *OPTIONAL)
+    paths |= {name.upper(): path for name in programs if (path := lab.program(name))}
     unwanted = [name for name in os.environ if name.startswith("VEDETTE_") and name != "VEDETTE_LOG" or name.lower().endswith("_proxy")]
     return {name: value for name, value in os.environ.items() if name not in unwanted} | paths
 

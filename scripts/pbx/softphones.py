@@ -1,14 +1,16 @@
-"""baresip and linphonec behind one interface. Their logs have every SIP message."""
+"""baresip and linphonec behind one interface, and pjsua2 as a watcher. Their logs have every SIP message."""
 
 import json
 import re
 import socket
+import subprocess
+import sys
 import threading
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from pathlib import Path
 
-from lab import DOMAIN, PHONES, Process, password, program
+from lab import DOMAIN, HERE, PHONES, Process, password, program
 
 
 class Softphone(ABC):
@@ -42,10 +44,12 @@ class Softphone(ABC):
 class Baresip(Softphone):
     """`lamps_at` is the address of a second account, which does not register and has the subscriptions to `watches`."""
 
-    def __init__(self, user: str, proxy: str, transport: str, watches: Sequence[str] = (), lamps_at: str = "") -> None:
+    def __init__(
+        self, user: str, proxy: str, transport: str, watches: Sequence[str] = (), lamps_at: str = "", register_seconds: int = 600
+    ) -> None:
         self.user, self.events, self.answers = user, list[dict[str, str]](), list[str]()
         folder, port = Path(f"baresip-{user}"), 4000 + int(user)
-        folder.mkdir()
+        folder.mkdir(exist_ok=True)
         config = [f"net_interface {PHONES}", f"sip_listen {PHONES}:{6000 + 2 * int(user)}", f"ctrl_tcp_listen 127.0.0.1:{port}"]
         config += [f"module_path {baresip_modules()}", "audio_source aubridge,loop", "audio_player aubridge,loop"]
         config += ["module g711.so", "module aubridge.so"]
@@ -53,7 +57,7 @@ class Baresip(Softphone):
         (folder / "config").write_text("\n".join(config) + "\n")
         account = f"<sip:{user}@{DOMAIN};transport={transport}>;auth_pass={password(user)}"
         # baresip subscribes with its first account.
-        accounts = [(lamps_at, 0)] * bool(lamps_at) + [(proxy, 600)]
+        accounts = [(lamps_at, 0)] * bool(lamps_at) + [(proxy, register_seconds)]
         lines = [f'{account};outbound="sip:{address};transport={transport}";regint={interval}\n' for address, interval in accounts]
         (folder / "accounts").write_text("".join(lines))
         (folder / "contacts").write_text("".join(f"<sip:{name}@{DOMAIN}>;presence=p2p\n" for name in watches))
@@ -90,6 +94,12 @@ class Baresip(Softphone):
         self.command("contacts")
         return ["", *re.findall(rf"(Online|Busy|Offline|Unknown).*<sip:{name}@", "".join(self.answers))][-1]
 
+    def sees_online(self, name: str) -> bool | None:
+        return {"Online": True, "Offline": False}.get(self.contact(name))
+
+    def messages(self) -> str:
+        return self.process.output()
+
     def command(self, name: str, parameters: str = "") -> None:
         data = json.dumps({"command": name, "params": parameters}).encode()
         self.control.sendall(b"%d:%s," % (len(data), data))
@@ -122,17 +132,19 @@ class Linphone(Softphone):
         r"Call (\d+) with .* (?:ended|error)": "",
     }
 
-    def __init__(self, user: str, proxy: str, transport: str) -> None:
+    def __init__(self, user: str, proxy: str, transport: str, watches: Sequence[str] = (), register_seconds: int = 3600) -> None:
         self.user, home = user, Path(f"linphone-{user}").resolve()
-        (home / ".local/share/linphone").mkdir(parents=True)
+        (home / ".local/share/linphone").mkdir(parents=True, exist_ok=True)
         self.trace = home / "log"
         route = f"sip:{proxy};transport={transport}"
+        friends = "".join(f"[friend_{number}]\nurl=<sip:{name}@{DOMAIN}>\nsubscribe=1\n" for number, name in enumerate(watches))
         (home / "rc").write_text(
             f"[sip]\nsip_port=-1\nsip_tcp_port=-1\nsip_tls_port=0\nuse_ipv6=0\ndefault_proxy=0\n[rtp]\naudio_rtp_port=-1\n"
             # baresip has no microphone here, and linphone would end a call after 30 s without audio.
             "nortp_timeout=600\n"
             f"[sound]\nechocancellation=0\n[auth_info_0]\nusername={user}\npasswd={password(user)}\n"
             f"[proxy_0]\nreg_proxy=<{route}>\nreg_route=<{route};lr>\nreg_identity=<sip:{user}@{DOMAIN}>\nreg_sendregister=1\n"
+            f"reg_expires={register_seconds}\n{friends}"
         )
         command = ["stdbuf", "-o0", str(program("linphonec")), "-c", f"{home}/rc", "-d", "3", "-l", str(self.trace)]
         self.process = Process(home.name, None, command, HOME=str(home))
@@ -156,8 +168,37 @@ class Linphone(Softphone):
     def hang_up(self) -> None:
         self.command("terminate all")
 
+    def sees_online(self, name: str) -> bool | None:
+        states = re.findall(rf"Friend .*sip:{name}@\S* is (\w+)", self.process.output())
+        return {"Online": True, "Offline": False}.get(states[-1]) if states else None
+
+    def messages(self) -> str:
+        return self.trace.read_text(errors="replace") if self.trace.exists() else ""
+
     def command(self, line: str) -> None:
         self.process.write(f"{line}\n")
+
+
+class Pjsua:
+    """Registers and watches one buddy; it makes no calls."""
+
+    def __init__(self, user: str, proxy: str, transport: str, buddy: str, register_seconds: int) -> None:
+        self.buddy = buddy
+        arguments = [f"{user}@{DOMAIN}", password(user), proxy, transport, f"{buddy}@{DOMAIN}", str(register_seconds)]
+        self.process = Process(f"pjsua-{user}", None, ["stdbuf", "-oL", str(pjsua2_python()), HERE / "pjsua_phone.py", *arguments])
+
+    def sees_online(self, name: str) -> bool | None:
+        states = re.findall(r"buddy is (\w+)", self.process.output())
+        return {"online": True, "offline": False}.get(states[-1]) if states and name == self.buddy else None
+
+    def messages(self) -> str:
+        return self.process.output()
+
+
+def pjsua2_python() -> str | None:
+    """Returns a Python that has the module pjsua2: that of the variable PJSUA2, or this one."""
+    python = program("pjsua2") or sys.executable
+    return None if subprocess.run([python, "-c", "import pjsua2"], capture_output=True).returncode else python
 
 
 def baresip_modules() -> Path:
