@@ -91,7 +91,7 @@ fn a_513_is_no_delivery_and_the_list_follows_in_small_parts() {
 }
 
 #[test]
-fn a_list_that_has_closed_the_connection_of_a_proxy_follows_in_parts_below_16_kib() {
+fn a_list_that_has_closed_its_connection_follows_in_parts_below_16_kib() {
     let mut server = team(Server::open(), 60);
     (0..60).for_each(|user| drop(server.exchange(&note(&format!("u{user}"), 1, "here"))));
     let first = server.receive(&stream(PHONE, 7), &watch("bob", "team", 1, "", LIST));
@@ -102,6 +102,38 @@ fn a_list_that_has_closed_the_connection_of_a_proxy_follows_in_parts_below_16_ki
 
     assert!(notify(&first).bytes().len() > 16_384);
     assert_carries_all_in_parts(&server.accept(retried), 60, 16_384);
+}
+
+#[test]
+fn a_list_behind_a_proxy_stays_below_16_kib() {
+    let mut server = team(Server::open(), 60);
+    (0..60).for_each(|user| drop(server.exchange(&note(&format!("u{user}"), 1, "here"))));
+    let headers = format!("Record-Route: <sip:{PHONE};transport=tcp;lr>\n{LIST}");
+
+    let sent = server.receive(&stream(PHONE, 7), &watch("bob", "team", 1, "", &headers));
+
+    assert_carries_all_in_parts(&server.accept(sent), 60, 16_384);
+}
+
+#[test]
+fn lamps_follow_a_phone_whose_binding_has_ended_and_no_other_phone() {
+    const NEW_PORT: &str = "198.51.100.7:40002";
+    for (logs_out, call_id, expected) in
+        [(false, "desk", NEW_PORT), (true, "desk", NEW_PORT), (false, "mobile", PHONE)]
+    {
+        let mut server = watching(Server::open(), 1);
+        server.receive(&udp(PHONE), &register("desk", 1, 60));
+        if logs_out {
+            server.receive(&udp(PHONE), &register("desk", 2, 0));
+        }
+        server.advance(120_000);
+
+        server.receive(&udp(NEW_PORT), &register(call_id, 3, 60));
+        server.advance(100);
+
+        let flows = server.flows(&udp("198.51.100.9:5060"), &note("u0", 1, "changed"));
+        assert_eq!(flows.last(), Some(&udp(expected)), "{logs_out} {call_id}");
+    }
 }
 
 #[test]
@@ -122,6 +154,12 @@ fn at_the_quota_a_key_replaces_what_a_restart_has_left_behind_but_no_live_subscr
 
         assert_eq!((statuses(&check), statuses(&sent)), (vec![], vec![expected]), "{answer:?}");
     }
+}
+
+fn register(call_id: &str, cseq: u32, expires: u32) -> String {
+    let request = watch("bob", "bob", cseq, "", &format!("Expires: {expires}\n"));
+    let request = request.replace("SUBSCRIBE sip:bob@", "SUBSCRIBE sip:").replace("SUBSCRIBE", "REGISTER");
+    request.replace("Call-ID: bob-bob", &format!("Call-ID: {call_id}"))
 }
 
 fn with_quota_of_one() -> Server {

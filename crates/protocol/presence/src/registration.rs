@@ -217,6 +217,14 @@ impl Binding {
         self.report.as_ref()?.vouch.filter(|vouch| vouch.flaw.is_none())
     }
 
+    /// Returns whether a REGISTER with these values comes from the phone of this binding. Two values of `reg-id` are two flows that a phone
+    /// keeps at the same time (RFC 5626 section 4.2.1), but pjsip leaves the parameter out when it registers again.
+    pub fn is_of_phone(&self, call_id: &str, instance: &str, reg_id: u32) -> bool {
+        let has_same_instance = !instance.is_empty() && self.instance == instance;
+        let is_further_flow = self.reg_id != reg_id && self.reg_id != 0 && reg_id != 0;
+        (self.call_id == call_id || has_same_instance) && !is_further_flow
+    }
+
     /// Returns whether the binding is that of a web phone (RFC 7118 section 5). Its contact is valid only for its connection, and
     /// each reload of the page leaves a stale binding.
     fn is_of_browser(&self) -> bool {

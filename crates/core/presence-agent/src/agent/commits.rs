@@ -218,7 +218,12 @@ impl Agent {
                 let watchers = self.shard.presentity(&key).into_iter().flat_map(|state| &state.watchers);
                 self.notifier.scan_first(watchers.copied());
             }
+            // Also while the log is replayed, so that a restart forgets few of them.
+            Effect::BindingEnded(user, binding) => self.moved_phones.remember(user, *binding),
             _ if !self.status.booted => {}
+            Effect::ContactsChanged(user) => {
+                self.moved_phones.follow_returned(&mut context!(self, now), &user)
+            }
             Effect::PhoneMoved(phone) => moved_phones::publish(&mut self.outbox, *phone),
             Effect::CatalogueChanged(news) => self.share_catalogue(Some(news), now),
             effect => {

@@ -3,12 +3,17 @@
 //! A flow moves when its phone has answered the probe of another dispatcher, as after a balancer has lost the first one. All replicas get
 //! that sign. A phone moves when it registers over a new flow. Only the group of the user sees the REGISTER, and reports the move. Each replica of another group keeps the report until no
 //! subscription is left on an old flow, and whichever leads proposes it. If a report is lost, the phone's refreshes do the same.
+//!
+//! An outage may last longer than a registration, and subscriptions last longer still. So each replica remembers the bindings that have
+//! ended, and reports the move when such a phone returns.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use limits::Cache;
 use placement::PresentityKey;
+use presence::registration::{Binding, Bindings};
 use proto::v1;
 use proto::v1::command::Kind;
 use sip::{FlowToken, Instant};
@@ -18,9 +23,14 @@ use crate::context::{Context, Outbox};
 use crate::exchange::FeedUpdate;
 use crate::shard::{Shard, dispatcher_route, route_flow};
 
-/// The latest move of each phone, by user.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct MovedPhones(BTreeMap<PresentityKey, Vec<Move>>);
+#[derive(Clone, Debug)]
+pub(crate) struct MovedPhones {
+    /// The latest move of each phone, by user.
+    moves: BTreeMap<PresentityKey, Vec<Move>>,
+    /// The bindings that have ended, oldest first.
+    former: Cache<PresentityKey, Vec<Binding>>,
+    former_aged_at: Instant,
+}
 
 #[derive(Clone, Debug)]
 struct Move {
@@ -35,11 +45,57 @@ const MAX_MOVES: usize = 32;
 const MOVED_PER_SIGN: usize = 10_000;
 const USERS_PER_TICK: usize = 1_024;
 const PROPOSE_AGAIN: Duration = Duration::from_secs(1);
+/// The users with former bindings. Above: the lamps of the others follow their phones with their refreshes.
+const MAX_FORMER: usize = 131_072;
+/// A former binding is remembered for one or two such periods. Most subscriptions last an hour at most.
+const FORMER_PERIOD: Duration = Duration::from_secs(3_600);
+
+impl Default for MovedPhones {
+    fn default() -> MovedPhones {
+        MovedPhones { moves: BTreeMap::new(), former: Cache::new(MAX_FORMER), former_aged_at: Instant(0) }
+    }
+}
 
 impl MovedPhones {
+    pub fn remember(&mut self, user: PresentityKey, ended: Binding) {
+        let former = self.former.get_or_default(user);
+        if former.len() >= Bindings::MAX {
+            former.remove(0);
+        }
+        former.push(ended);
+    }
+
+    /// Reports the move of each phone that has returned over another flow than that of its former binding.
+    pub fn follow_returned(&mut self, cx: &mut Context<'_>, user: &PresentityKey) {
+        let Some((former, state)) = self.former.get(user).zip(cx.shard.presentity(user)) else { return };
+        let mut moves = Vec::new();
+        for new in state.bindings.iter() {
+            let returned =
+                former.extract_if(.., |old| old.is_of_phone(&new.call_id, &new.instance, new.reg_id));
+            // Phones behind a proxy share a flow, so a flow that a binding uses is not left.
+            let is_used = |old: &Binding| {
+                state.bindings.iter().any(|binding| route_flow(&binding.route) == route_flow(&old.route))
+            };
+            let old_routes: Vec<_> =
+                returned.filter(|old| !is_used(old)).map(|old| old.route.into()).collect();
+            // The order of further hops in a dialog would be unknown.
+            if !old_routes.is_empty() && !new.route.contains(',') {
+                moves.push(v1::MovePhone {
+                    user: user.to_string(),
+                    old_routes,
+                    route: new.route.to_string(),
+                });
+            }
+        }
+        for moved in moves {
+            self.add(moved.clone());
+            publish(cx.outbox, moved);
+        }
+    }
+
     /// A move that continues an earlier one replaces it.
     fn add(&mut self, v1::MovePhone { user, old_routes, route }: v1::MovePhone) {
-        let moves = self.0.entry(PresentityKey::restored(&user)).or_default();
+        let moves = self.moves.entry(PresentityKey::restored(&user)).or_default();
         let old_flows: Vec<_> = old_routes.iter().map(|old| route_flow(old)).collect();
         let earlier = moves.extract_if(.., |earlier| old_flows.contains(&route_flow(&earlier.route)));
         let mut all: Vec<_> = earlier.flat_map(|earlier| earlier.old_routes).collect();
@@ -76,12 +132,16 @@ impl MovedPhones {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.moves.is_empty()
     }
 
     pub fn tick(&mut self, cx: &mut Context<'_>, leads: bool) {
         let now = cx.now.monotonic;
-        let first: Vec<_> = std::iter::from_fn(|| self.0.pop_first()).take(USERS_PER_TICK).collect();
+        if now - self.former_aged_at >= FORMER_PERIOD {
+            self.former.age();
+            self.former_aged_at = now;
+        }
+        let first: Vec<_> = std::iter::from_fn(|| self.moves.pop_first()).take(USERS_PER_TICK).collect();
         for (user, mut moves) in first {
             moves.retain(|moved| cx.shard.would_move(&moved.command(&user)));
             for moved in &mut moves {
@@ -91,7 +151,7 @@ impl MovedPhones {
                 }
             }
             if !moves.is_empty() {
-                self.0.insert(user, moves);
+                self.moves.insert(user, moves);
             }
         }
     }

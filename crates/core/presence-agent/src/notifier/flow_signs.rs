@@ -126,8 +126,7 @@ impl Notifier {
     }
 
     fn give_up_with_connection(&mut self, cx: &mut Context<'_>, id: SubscriptionId) {
-        let Some(sent) = self.deliveries.in_flight(id) else { return };
-        self.sizes.lower_for_host(sent.flow, sent.list_size, cx.now.monotonic);
+        // The peer may have closed the connection for the size of this NOTIFY.
         self.lower_size(cx, id);
         if let Some(target) = self.abandon(id) {
             self.handle_notify_result(cx, target, 430, None);

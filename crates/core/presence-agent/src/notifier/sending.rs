@@ -371,7 +371,8 @@ impl Notifier {
             }
             Content::Document(shown) => (shown.hash, whole(shown)),
             Content::List => {
-                let mut sizes = self.sizes.of(FlowId::of(dialog), hop.reliable, cx.now.monotonic);
+                let is_direct = hop.reliable && !dialog.has_proxies();
+                let mut sizes = self.sizes.of(FlowId::of(dialog), is_direct, cx.now.monotonic);
                 // No other NOTIFY follows that of a fetch.
                 if let NotifyTarget::Fetch { .. } = target {
                     sizes.usual = sizes.max;

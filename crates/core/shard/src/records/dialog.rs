@@ -196,7 +196,7 @@ impl Dialog {
     }
 
     /// Returns whether there are proxies between the dispatcher and the phone.
-    pub(crate) fn has_proxies(&self) -> bool {
+    pub fn has_proxies(&self) -> bool {
         self.route_set().count() > Self::OWN_ROUTES
     }
 

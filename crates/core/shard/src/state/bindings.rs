@@ -50,6 +50,8 @@ impl Shard {
         // From level 2 on.
         let changed_flow =
             request.has_branch().then(|| self.changed_flow(&key, &register, &request)).flatten();
+        let removes = register.remove_all || register.bindings.iter().any(|binding| binding.expires == 0);
+        let ending = self.ending_bindings(&key, |binding| removes && binding.call_id == register.call_id);
         let vouched = self.vouched_routes(&key);
         let mut has_other_contacts = false;
         let mut has_mailbox = false;
@@ -62,6 +64,8 @@ impl Shard {
         let mut applied = applied.with(has_news.then(|| Effect::Registered(key.clone())));
         if has_other_contacts {
             applied.effects.extend(self.report_contacts(&key, moment));
+            applied.effects.push(Effect::ContactsChanged(key.clone()));
+            applied.effects.extend(ending);
         }
         if let (Outcome::Registered, Some(phone)) = (&applied.outcome, changed_flow) {
             applied.effects.extend(self.follow_phone(&phone));
@@ -87,11 +91,14 @@ impl Shard {
                 && binding.cseq <= amend.cseq
                 && phone(&binding.route) == phone(&amend.route)
         };
+        let ending =
+            self.ending_bindings(&key, |binding| finding == BindingFinding::Unlisted && matches(binding));
         let vouched = self.vouched_routes(&key);
         let mut applied =
             self.change(key.clone(), Slot::of(&key), EntityTag::default(), moment, |presentity| {
                 Ok((Outcome::Done, presentity.amend_binding(matches, finding, moment)))
             });
+        applied.effects.extend(ending);
         match finding {
             BindingFinding::Unlisted => applied.effects.extend(self.report_contacts(&key, moment)),
             BindingFinding::FlowAlive if self.indexes.has_messages(&key) => {
@@ -100,6 +107,17 @@ impl Shard {
             BindingFinding::FlowAlive | BindingFinding::FlowDead => {}
         }
         applied.with(self.report_ended_vouch(&key, &vouched))
+    }
+
+    /// Returns the effects for the bindings that a command is about to remove.
+    pub(super) fn ending_bindings(
+        &self,
+        user: &PresentityKey,
+        ends: impl Fn(&Binding) -> bool,
+    ) -> Vec<Effect> {
+        let bindings = self.presentity(user).into_iter().flat_map(|state| state.bindings.iter());
+        let ending = bindings.filter(|binding| ends(binding));
+        ending.map(|binding| Effect::BindingEnded(user.clone(), Box::new(binding.clone()))).collect()
     }
 
     /// Returns the stored vouch that a REGISTER continues. Phones use a nonce again, also at a dispatcher that has not seen its challenge,

@@ -38,6 +38,7 @@ use placement::{GroupId, NodeId, PresentityKey, Slot};
 use presence::entity_tag::EntityTag;
 use presence::package;
 use presence::position::Position;
+use presence::registration::Binding;
 use presence::repeat::{IdempotencyKey, RequestId};
 use presence::status::PHONE;
 use presence::time::{Lifetime, Timestamp};
@@ -104,6 +105,10 @@ pub enum Effect {
     Vouched(PresentityKey),
     /// A flow has lost its vouch for this user.
     VouchEnded(PresentityKey),
+    /// The user has other contacts after a REGISTER.
+    ContactsChanged(PresentityKey),
+    /// A binding has expired or was removed.
+    BindingEnded(PresentityKey, Box<Binding>),
     /// A phone has registered over a new flow.
     PhoneMoved(Box<v1::MovePhone>),
     /// The history of a presentity has a new entry.
@@ -540,6 +545,7 @@ impl Shard {
     fn expire_presentity(&mut self, key: PresentityKey, moment: Moment, effects: &mut Vec<Effect>) {
         let slot = Slot::of(&key);
         let vouched = self.vouched_routes(&key);
+        effects.extend(self.ending_bindings(&key, |binding| binding.expires_at <= moment.now));
         let presentity = self.slots.get_mut(slot).presentity_mut(&key);
         let contacts = presentity.bindings.len();
         let Expired { visibly, forgotten, recorded } = presentity.expire(moment);

@@ -266,15 +266,12 @@ impl Shard {
         })
     }
 
-    /// A phone is known by the Call-ID of its registration or by its instance. Two values of `reg-id` are two flows that a phone keeps at
-    /// the same time (RFC 5626 section 4.2.1), but pjsip leaves the parameter out when it registers again.
     fn is_same_phone(&self, known: &Binding, call_id: &str, new: &v1::Binding) -> bool {
-        if !self.level.has(Capability::Flows) {
-            return known.call_id == call_id && known.reg_id == new.reg_id;
+        if self.level.has(Capability::Flows) {
+            known.is_of_phone(call_id, &new.instance, new.reg_id)
+        } else {
+            known.call_id == call_id && known.reg_id == new.reg_id
         }
-        let has_same_instance = !new.instance.is_empty() && known.instance == new.instance;
-        let is_further_flow = known.reg_id != new.reg_id && known.reg_id != 0 && new.reg_id != 0;
-        (known.call_id == call_id || has_same_instance) && !is_further_flow
     }
 
     /// Returns whether [`v1::MovePhone`] would change the route of a subscription.

@@ -19,10 +19,10 @@ pub(crate) struct MessageSizes {
     pub max: usize,
 }
 
-/// The first limit over UDP. Its quarter is the 4,000 bytes that pjsip and many phones accept.
-const DATAGRAM: usize = 16_000;
-/// The first limit over a connection; dispatchers accept 60 KiB. Its quarter is below the 16 KiB that Kamailio accepts.
-const STREAM: usize = 59_000;
+/// The sizes before any failure. pjsip and many phones accept 4,000 bytes over UDP. Kamailio closes a connection after 16 KiB.
+const CAUTIOUS: MessageSizes = MessageSizes { usual: 4_000, max: 16_000 };
+/// The same over a connection that ends at the phone. Dispatchers accept 60 KiB.
+const DIRECT: MessageSizes = MessageSizes { usual: 33_000, max: 59_000 };
 /// A message of this size needs no fragments (RFC 3261 section 18.1.1).
 const SMALL: usize = 1_300;
 /// After this time larger messages are tried again.
@@ -36,15 +36,16 @@ impl Default for SizeLimits {
 }
 
 impl SizeLimits {
-    pub fn of(&self, flow: FlowId, is_reliable: bool, now: Instant) -> MessageSizes {
-        let learnt = [phone(flow), host(flow)].map(|key| self.learnt(key, now));
-        let max = learnt.into_iter().fold(if is_reliable { STREAM } else { DATAGRAM }, usize::min);
-        MessageSizes { usual: quarter(max), max }
+    /// `is_direct`: a connection ends at the phone. A proxy may forward over UDP, and its connection serves many phones.
+    pub fn of(&self, flow: FlowId, is_direct: bool, now: Instant) -> MessageSizes {
+        let first = if is_direct { DIRECT } else { CAUTIOUS };
+        let learnt = self.learnt(flow, now);
+        MessageSizes { usual: first.usual.min(learnt), max: first.max.min(learnt) }
     }
 
     /// Returns whether the failure of a message of this size would lower the limit.
     pub fn may_lower(&self, flow: FlowId, size: usize, now: Instant) -> bool {
-        size > SMALL && quarter(size) < self.learnt(phone(flow), now)
+        size > SMALL && quarter(size) < self.learnt(flow, now)
     }
 
     /// Records that a message has not reached the phone.
@@ -54,16 +55,11 @@ impl SizeLimits {
         }
     }
 
-    /// Records that a connection has ended after a message. If a proxy has closed it for the size, each of its other phones would close it
-    /// again, so the limit holds for them too.
-    pub fn lower_for_host(&mut self, flow: FlowId, size: usize, now: Instant) {
-        if size > quarter(STREAM) && quarter(size) < self.learnt(host(flow), now) {
-            self.0.insert(host(flow), (quarter(size), now));
-        }
-    }
-
-    fn learnt(&self, key: FlowId, now: Instant) -> usize {
-        self.0.peek(&key).filter(|(_, at)| now - *at < REMEMBERED).map_or(usize::MAX, |(size, _)| *size)
+    fn learnt(&self, flow: FlowId, now: Instant) -> usize {
+        self.0
+            .peek(&phone(flow))
+            .filter(|(_, at)| now - *at < REMEMBERED)
+            .map_or(usize::MAX, |(size, _)| *size)
     }
 }
 
@@ -74,10 +70,6 @@ fn quarter(size: usize) -> usize {
 /// The limit of a phone outlasts its connection and its Contact, because the large message may have closed the connection.
 fn phone(flow: FlowId) -> FlowId {
     FlowId { way: flow.way, user: flow.user, ..FlowId::FIRST }
-}
-
-fn host(flow: FlowId) -> FlowId {
-    FlowId { way: flow.way, ..FlowId::FIRST }
 }
 
 #[cfg(test)]
@@ -100,14 +92,11 @@ mod tests {
     }
 
     #[test]
-    fn after_one_closed_connection_no_phone_of_the_proxy_gets_16_kib() {
+    fn after_one_failure_over_a_connection_no_message_has_16_kib() {
         let mut limits = SizeLimits::default();
-        limits.lower_for_host(DESK, 3_000, NOW);
-        assert_eq!(limits.of(phone(1, 2), true, NOW).max, STREAM);
 
-        limits.lower_for_host(DESK, STREAM, NOW);
+        limits.lower(DESK, DIRECT.max, NOW);
 
-        assert!(limits.of(phone(1, 2), true, NOW).max < 16_000);
-        assert_eq!(limits.of(phone(2, 2), true, NOW).max, STREAM);
+        assert_eq!(limits.of(DESK, true, NOW), MessageSizes { usual: 14_750, max: 14_750 });
     }
 }
