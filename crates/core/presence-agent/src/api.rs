@@ -81,6 +81,8 @@ pub enum ApiRequest {
     },
     /// See [`ExplainedSubscription::last_notify`].
     LastNotify(SubscriptionId),
+    /// The subscriptions of a user to the presentities of this group. Only for an agent of the same manager.
+    Subscriptions(PresentityKey),
     /// The state for a token.
     State(PresentityKey),
     /// Whether there is any state besides watchers.
@@ -120,6 +122,7 @@ impl ApiRequest {
             | Self::Lists
             | Self::AllLists
             | Self::LastNotify(_)
+            | Self::Subscriptions(_)
             | Self::StoredIn(_)
             | Self::Usage(_)
             | Self::Unvouched(_)
@@ -428,6 +431,7 @@ pub enum ApiReply {
     State(PresentityState),
     HasState(bool),
     LastNotify(String),
+    Subscriptions(Vec<v1::UserSubscription>),
     Sources(Vec<LiveSource>),
     Watchers(Vec<WatcherState>),
     History(Vec<HistoryEntry>),

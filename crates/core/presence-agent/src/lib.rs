@@ -48,7 +48,6 @@ pub use config::AgentConfig;
 pub use context::{AgentOutput, MetricEvent, TraceStep, Traced};
 pub use gate::OwnStatus;
 pub use mutants;
-pub use notifier::deliveries::FlowState;
 pub use requests::common::{sender, slot_of_request};
 pub use requests::dialog_tags::DialogTags;
 pub use requests::feature_code;

@@ -115,6 +115,17 @@ impl ApiLink {
         }))
     }
 
+    /// Passes a request to this manager's agent of a group, also while another manager gets the group's requests. Returns `None` if no
+    /// such agent runs.
+    pub(crate) async fn call_own(&self, group: GroupId, request: ApiRequest) -> Option<ApiReply> {
+        let demux = &self.api().ok()?.demux;
+        // The queue of a driver exists before the driver starts, and a request would wait there.
+        demux.group(group)?;
+        let (reply, answer) = oneshot::channel();
+        demux.driver(group)?.inputs.send(DriverInput::Api(request, reply)).await.ok()?;
+        answer.await.ok()
+    }
+
     /// Asks the driver of a group for what its agent does not have.
     pub async fn ask<T>(
         &self,

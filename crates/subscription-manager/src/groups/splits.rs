@@ -9,13 +9,11 @@ use placement::topology::ChangeRefused;
 use placement::{GroupId, Topology};
 use presence_agent::api::{AgentCounts, ApiReply, ApiRequest};
 use proto::v1::{SplitGroupRequest, SplitInProgress};
-use tokio::sync::oneshot;
 use tonic::Status;
 use tracing::{debug, info};
 
 use crate::groups::api_link::ApiLink;
 use crate::metrics::FULL;
-use crate::routing::input::DriverInput;
 
 /// Also the least time between two splits that no operator has asked for.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
@@ -27,12 +25,8 @@ pub(crate) async fn counts(link: &ApiLink) -> Result<Vec<(Group, AgentCounts)>, 
     let demux = &link.api()?.demux;
     let mut all = Vec::new();
     for group in demux.served_or_led() {
-        // The counts are those of the agent here, also if another manager gets the requests. A group may leave meanwhile.
-        let Some(driver) = demux.driver(group.id()) else { continue };
-        let (reply, answer) = oneshot::channel();
-        if driver.inputs.send(DriverInput::Api(ApiRequest::Counts, reply)).await.is_ok()
-            && let Ok(ApiReply::Counts(counts)) = answer.await
-        {
+        // A group may leave meanwhile.
+        if let Some(ApiReply::Counts(counts)) = link.call_own(group.id(), ApiRequest::Counts).await {
             all.push((group, counts));
         }
     }

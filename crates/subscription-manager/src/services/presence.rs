@@ -2,14 +2,15 @@
 
 use call_rules::{BadRules, CallRules};
 use document_kinds::DocumentKind;
-use placement::{GroupId, PresentityKey};
+use placement::{GroupId, NodeId, PresentityKey};
 use presence::package;
 use presence_agent::api::{AddressUser, ApiReply, ApiRequest, SetDocument, SetSource, Write};
 use proto::v1::{
     CallDecision, DecideRequest, DialRequest, DialResponse, Document, ExplainRequest, Explanation,
     GetDocumentRequest, GetRequest, HistoryRequest, HistoryResponse, LogInRequest, LogInResponse,
     PresentityState, PublishRequest, PublishResponse, RemoveRequest, SetDocumentRequest, SourcesRequest,
-    SourcesResponse, WatchRequest, WatchersRequest, WatchersResponse,
+    SourcesResponse, SubscriptionsRequest, SubscriptionsResponse, WatchRequest, WatchersRequest,
+    WatchersResponse,
 };
 use rpc::ReplyStream;
 use rpc::v1::call_policy_server::CallPolicy;
@@ -85,6 +86,27 @@ impl Presence for PresenceService {
         let watchers = watchers.into_iter().map(|watcher| codec::watcher(watcher, &topology));
         let followers = followers.into_iter().map(|program| codec::watching_program(program, me, &topology));
         Ok(Response::new(WatchersResponse { watchers: watchers.collect(), followers: followers.collect() }))
+    }
+
+    async fn subscriptions(
+        &self,
+        request: Request<SubscriptionsRequest>,
+    ) -> Result<Response<SubscriptionsResponse>, Status> {
+        let (user, _) = self.link.key(&request.get_ref().user).await?;
+        let api = self.link.api()?;
+        let mut found = SubscriptionsResponse::default();
+        // A subscription is in the group of its presentity.
+        for group in api.demux.ids() {
+            match self.link.call_own(group, ApiRequest::Subscriptions(user.clone())).await {
+                Some(ApiReply::Subscriptions(of_group)) => found.subscriptions.extend(of_group),
+                _ => found.missing_groups.push(group.0),
+            }
+        }
+        let topology = api.topology.borrow().clone();
+        for subscription in &mut found.subscriptions {
+            subscription.owner_name = topology.name_of(NodeId(subscription.owner));
+        }
+        Ok(Response::new(found))
     }
 
     async fn sources(&self, request: Request<SourcesRequest>) -> Result<Response<SourcesResponse>, Status> {

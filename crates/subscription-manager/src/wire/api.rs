@@ -52,6 +52,8 @@ oneof! { api::ApiRequest, v1::WireApiRequest, v1::wire_api_request::Kind {
     Self::ChangeCatalogue(_) | Self::SetInCatalogue(_) => {
         return Err(WireFault::Unsendable("a change of the catalogue"));
     }
+    // Only the owner knows a flow, so the API role asks each manager.
+    Self::Subscriptions(_) => return Err(WireFault::Unsendable("a read of flows")),
 }}
 
 oneof! { api::BoardReader, v1::WireReader, v1::wire_reader::Kind {
@@ -107,6 +109,8 @@ oneof! { api::ApiReply, v1::WireApiReply, v1::wire_api_reply::Kind {
     NeedsLevel(level) = NeedsLevel(level),
     Short(bound) = Short(bound),
     Unknown = Unknown(()),
+} to_wire {
+    Self::Subscriptions(_) => return Err(WireFault::Unsendable("a read of flows")),
 }}
 
 oneof! { CommandRefusal, v1::WireRefusal, v1::wire_refusal::Kind {

@@ -5,7 +5,7 @@ pub const COMMON_FLAGS: &str = "Connection and output";
 
 const GROUPS: [(&str, &[&str]); 7] = [
     ("People and customers", &["people", "tenant", "token", "audit"]),
-    ("Presence", &["presence", "publish", "sources", "watchers", "watch", "history", "calendar"]),
+    ("Presence", &["presence", "publish", "sources", "watchers", "phones", "watch", "history", "calendar"]),
     ("Rules and lists", &["policy", "list", "calls", "explain"]),
     ("Other systems", &["pbx", "connectors", "auth"]),
     ("Health", &["status", "probe", "clock", "support"]),

@@ -26,6 +26,7 @@ mod member;
 mod names;
 mod pbx;
 mod people;
+mod phones;
 mod policy;
 mod probe;
 mod secret;
@@ -145,6 +146,18 @@ Example:
     #[command(after_help = "Example:\n  vedette ctl watchers alice@vedette.test")]
     Watchers {
         /// An address such as alice@vedette.test
+        uri: String,
+    },
+    /// List the phones of a user: whether NOTIFYs reach each, since when, and which keys are due
+    #[command(after_help = "\
+Examples:
+  vedette ctl phones bob@vedette.test
+  vedette ctl phones 101
+
+A phone is listed while it has subscriptions. Its flow is closed from a NOTIFY that fails or is slow until the phone accepts a NOTIFY
+or registers. A key is due until the phone has accepted its newest state. Needs the token of an administrator or the operator.")]
+    Phones {
+        /// An address such as bob@vedette.test
         uri: String,
     },
     /// Print a line for each change of a presentity until Ctrl-C
@@ -443,6 +456,7 @@ async fn perform(
     if let Command::Presence { uri, .. }
     | Command::Sources { uri }
     | Command::Watchers { uri }
+    | Command::Phones { uri }
     | Command::Watch { uri }
     | Command::Publish(Publish { uri, .. }) = &mut command
     {
@@ -462,6 +476,9 @@ async fn perform(
         }
         Command::Watchers { uri } => {
             answer(out, as_json, &client.call(routes::WATCHERS.at([&uri])).await?, view::watchers)
+        }
+        Command::Phones { uri } => {
+            answer(out, as_json, &client.call(routes::PHONES.at([&uri])).await?, phones::view)
         }
         Command::Watch { uri } => watch::until_interrupted(client, &uri, as_json, out).await,
         Command::History(args) => history::run(client, args, as_json, out).await,

@@ -516,7 +516,7 @@ pub fn moment(text: &str) -> String {
     text.parse::<jiff::Timestamp>().map_or(text.to_owned(), |at| format!("{at:.0}"))
 }
 
-fn counted(count: u32, what: &str) -> String {
+pub fn counted(count: u32, what: &str) -> String {
     if count == 1 { format!("1 {what}") } else { format!("{count} {what}s") }
 }
 

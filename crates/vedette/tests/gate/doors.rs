@@ -229,6 +229,8 @@ fn of_api(uri: &str) -> Vec<Door> {
         door(&format!("GET /v1/presence/{uri} as PIDF"), "GET /v1/presence/{uri}", Way::Http(as_pidf), &[Note]),
         get("/v1/presence/{uri}/sources", &[Note, MeetingTitle]),
         get("/v1/watchers/{uri}", &[Watchers]),
+        // No private thing marks the answer, so the door is tried like a write, which only the named readers may pass.
+        get("/v1/phones/{uri}", &[]).for_writers(&[ADMINS]),
         get("/v1/history/{uri}", &[History]),
         get("/v1/history/{uri}?format=csv", &[History]),
         get("/v1/history/{uri}?format=ndjson", &[History]),
@@ -579,6 +581,7 @@ fn of_grpc(uri: &str) -> Vec<Door> {
         grpc(Call::Watch, uri, &[Note]),
         grpc(Call::Sources, uri, &[Note]),
         grpc(Call::Watchers, uri, &[Watchers]),
+        grpc(Call::Subscriptions, uri, &[]).for_writers(&[ADMINS]),
         grpc(Call::History, uri, &[History]),
         grpc(Call::Decide { caller: "100".into() }, uri, &[ForwardTarget]),
         grpc(explain(&Family.address(), "presence"), uri, &[Note, Location, Rules]),

@@ -30,6 +30,7 @@ pub enum Call {
     Get,
     Sources,
     Watchers,
+    Subscriptions,
     Watch,
     GetStates,
     WatchStates,
@@ -91,6 +92,10 @@ impl Client {
             Call::Watchers => record(
                 sink,
                 client.watchers(self.request(v1::WatchersRequest { presentity, followers_only: false })),
+            ),
+            Call::Subscriptions => record(
+                sink,
+                client.subscriptions(self.request(v1::SubscriptionsRequest { user: presentity })),
             ),
             Call::Watch => follow(
                 sink,

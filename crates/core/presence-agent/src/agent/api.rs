@@ -114,6 +114,9 @@ impl Agent {
             }
             ApiRequest::State(key) => ApiReply::State(self.presentity(&key)),
             ApiRequest::LastNotify(id) => ApiReply::LastNotify(self.notifier.last_notify(id)),
+            ApiRequest::Subscriptions(user) => {
+                ApiReply::Subscriptions(self.notifier.subscriptions_of(cx, &user))
+            }
             ApiRequest::HasState(key) => ApiReply::HasState(self.holds(&key)),
             ApiRequest::Sources(key) => ApiReply::Sources(reads::sources(cx, &key)),
             ApiRequest::Watchers(key) => ApiReply::Watchers(self.watchers(&key, now)),
@@ -181,15 +184,6 @@ impl Agent {
     /// Returns the age of the oldest NOTIFY that is due and was not sent. A NOTIFY that waits for its phone does not count.
     pub fn due_notify(&self, now: sip::Instant) -> std::time::Duration {
         self.notifier.due_notify(now)
-    }
-
-    /// Returns the state of the flow of a subscription; `None` if this node does not own it.
-    pub fn flow_state(
-        &self,
-        id: crate::shard::SubscriptionId,
-        now: sip::Instant,
-    ) -> Option<crate::FlowState> {
-        self.notifier.flow_state(id, now)
     }
 
     /// Returns the dispatcher of each flow whose phone is not reached, and since when that flow is closed.

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use presence::position::Position;
+use proto::v1;
 use sip::Instant;
 
 use crate::notifier::flows::{ClosedFlows, FlowId, Repeats, Windows, back_off};
@@ -55,7 +56,7 @@ struct Delivery {
     hop: Option<u8>,
     /// Derived like `hop`.
     flow: Option<FlowId>,
-    /// When the first NOTIFY after the last failure was accepted, in seconds of the monotonic clock; 0: none was.
+    /// When the first NOTIFY of this epoch after the last failure was accepted, in seconds of the monotonic clock; 0: none was.
     accepted_since: u32,
     in_flight: Option<Box<InFlight>>,
     failures: Option<Box<Failures>>,
@@ -95,16 +96,6 @@ pub(super) struct InFlight {
     pub list_size: usize,
     /// It has left the window of its flow.
     is_slow: bool,
-}
-
-/// The flow of a subscription, for operators.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub struct FlowState {
-    pub is_open: bool,
-    /// For how long it is open or closed; `None` if this manager has sent nothing over it.
-    pub lasted: Option<Duration>,
-    /// The watcher lacks the newest state.
-    pub is_due: bool,
 }
 
 /// Failures since the last accepted NOTIFY.
@@ -176,6 +167,7 @@ impl Deliveries {
         delivery.epoch = epoch;
         delivery.sent = 0;
         delivery.hop = None;
+        delivery.accepted_since = 0;
         if let Some(failures) = &mut delivery.failures {
             failures.unreachable_since = None;
         }
@@ -448,9 +440,10 @@ impl Deliveries {
 
     /// Handles a NOTIFY that has had no response for longer than a phone needs.
     pub fn slow(&mut self, id: SubscriptionId, now: Instant) {
-        let sent = self.owned.get_mut(&id).and_then(|delivery| delivery.in_flight.as_mut());
-        if let Some(sent) = sent.filter(|sent| !sent.is_slow) {
+        let Some(delivery) = self.owned.get_mut(&id) else { return };
+        if let Some(sent) = delivery.in_flight.as_mut().filter(|sent| !sent.is_slow) {
             sent.is_slow = true;
+            delivery.accepted_since = 0;
             self.windows.leave(sent.flow, false);
             self.closed.add_slow(sent.flow, id, now);
         }
@@ -491,16 +484,17 @@ impl Deliveries {
         slow
     }
 
-    /// Returns `None` if this node does not own the subscription.
-    pub fn flow_state(&self, id: SubscriptionId, now: Instant) -> Option<FlowState> {
+    /// Describes a subscription and its flow for operators; `None` if this node does not own the subscription.
+    pub fn describe(&self, id: SubscriptionId, now: Instant) -> Option<v1::SubscriptionDelivery> {
         let delivery = self.owned.get(&id)?;
         let closed_since = delivery.flow.and_then(|flow| self.closed.closed_since(flow));
         let accepted_since =
             Some(Instant(u64::from(delivery.accepted_since) * 1_000)).filter(|since| since.0 > 0);
-        Some(FlowState {
-            is_open: closed_since.is_none(),
-            lasted: closed_since.or(accepted_since).map(|since| now - since),
+        Some(v1::SubscriptionDelivery {
+            closed_for: closed_since.map(|since| (now - since).as_secs()),
+            accepted_for: accepted_since.map(|since| (now - since).as_secs()),
             is_due: self.dirty.contains(&id),
+            last_notify: self.last_notify(id)?,
         })
     }
 

@@ -28,7 +28,7 @@ use crate::requests::subscribe::Condition;
 use crate::subscription_log::log_subscription;
 use crate::values::disposition::Disposition;
 use crate::values::next_hop::NextHop;
-use deliveries::{Deliveries, FlowState};
+use deliveries::Deliveries;
 use document_kinds::DocumentKind;
 use entry_times::EntryTimes;
 use flow_signs::WantedProbes;
@@ -159,10 +159,6 @@ impl Notifier {
     /// Returns the age of the oldest NOTIFY that waits for the lease, a dispatcher or a free transaction.
     pub fn due_notify(&self, now: Instant) -> Duration {
         self.deliveries.waits_since().map_or(Duration::ZERO, |since| now - since)
-    }
-
-    pub fn flow_state(&self, id: SubscriptionId, now: Instant) -> Option<FlowState> {
-        self.deliveries.flow_state(id, now)
     }
 
     /// Returns the dispatcher of each flow whose phone is not reached, and since when that flow is closed.

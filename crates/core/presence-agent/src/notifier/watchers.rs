@@ -1,5 +1,5 @@
 //! The watchers of a presentity, for the API and for watcherinfo (RFC 3857). An entry of a list is a watcher with a state of its
-//! own, whichever group and manager have the list.
+//! own, whichever group and manager have the list. The API also asks the reverse: what a user watches.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -7,12 +7,14 @@ use std::sync::Arc;
 use placement::{NodeId, PresentityKey};
 use presence::compositor::{Composed, View};
 use presence::package::{EventState, ListedWatcher, Package};
+use proto::v1;
 
 use super::Notifier;
 use crate::api::{ExplainedSubscription, WatcherState};
 use crate::context::Context;
 use crate::environment::Environment;
-use crate::shard::{Dialog, Ended, Subscription, SubscriptionId, WatcherStatus};
+use crate::shard::{Dialog, Ended, Subscription, SubscriptionId, WatcherStatus, route_flow};
+use crate::values::next_hop::NextHop;
 
 /// The watches of all lists whose presentities belong to this group.
 #[derive(Debug, Default)]
@@ -156,6 +158,34 @@ impl Notifier {
 
     pub fn last_notify(&self, id: SubscriptionId) -> String {
         self.deliveries.last_notify(id).unwrap_or_default()
+    }
+
+    /// Returns the live subscriptions of a user in this group, at all owners, without the names of the owners.
+    pub fn subscriptions_of(&self, cx: &Context<'_>, user: &PresentityKey) -> Vec<v1::UserSubscription> {
+        let ids = cx.shard.subscriptions_of(user.as_str());
+        ids.filter_map(|id| self.user_subscription(cx, id)).collect()
+    }
+
+    fn user_subscription(&self, cx: &Context<'_>, id: SubscriptionId) -> Option<v1::UserSubscription> {
+        let subscription = cx.shard.subscription(id)?;
+        let dialog = &subscription.dialog;
+        let flow = dialog.route_set().next().and_then(route_flow);
+        Some(v1::UserSubscription {
+            id: id.0,
+            presentity: dialog.address().uri(),
+            event: dialog.event().to_owned(),
+            is_list: dialog.is_list(),
+            state: if subscription.is_pending() { "pending" } else { "active" }.to_owned(),
+            expires: subscription.expires_at.seconds_after(cx.now.log),
+            call_id: dialog.call_id().to_owned(),
+            owner: subscription.owner.0,
+            owner_name: String::new(),
+            contact: dialog.remote_target().to_owned(),
+            address: flow.map(|flow| flow.remote.to_string()).unwrap_or_default(),
+            transport: flow.map(|flow| flow.transport.to_string()).unwrap_or_default(),
+            dispatcher: NextHop::of(dialog).map(|hop| hop.address.to_string()).unwrap_or_default(),
+            delivery: self.deliveries.describe(id, cx.now.monotonic),
+        })
     }
 
     /// Composes the watcherinfo document for a subscription to it.

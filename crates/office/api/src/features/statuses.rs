@@ -1,5 +1,6 @@
 //! The state of a presentity: reading and setting it, and what follows from it for a watcher or a call.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use placement::PresentityKey;
@@ -55,6 +56,29 @@ impl StatusApi {
         let (found, programs) = tokio::join!(found, programs);
         let programs = programs.into_iter().flat_map(|answer| answer.followers).collect();
         Ok(v1::WatchersResponse { followers: programs, ..found? })
+    }
+
+    /// Returns the subscriptions of a user's phones, each with what its owner knows.
+    pub async fn subscriptions(
+        &self,
+        caller: &Caller,
+        user: &PresentityKey,
+    ) -> Result<v1::SubscriptionsResponse, ApiError> {
+        self.gate.admit::<op::Subscriptions>(caller, Default::default()).await?;
+        // The caller is an administrator, but perhaps of another tenant.
+        let user = self.gate.authorize(Right::ReadPrivate, caller, user).await?;
+        let request = v1::SubscriptionsRequest { user: user.uri() };
+        // `each` leaves out the managers that fail or are older. `read` has the reason if no manager answers.
+        let (first, others) = tokio::join!(
+            self.managers.read::<op::Subscriptions>(request.clone()),
+            self.managers.each::<op::Subscriptions>(request)
+        );
+        let mut found = join_subscriptions(first?, others);
+        if self.gate.access.check::<op::Vitals>(caller).is_err() {
+            // As in the status, only the operator sees the inner addresses of processes.
+            found.subscriptions.iter_mut().for_each(|subscription| subscription.dispatcher.clear());
+        }
+        Ok(found)
     }
 
     pub async fn sources(
@@ -186,5 +210,42 @@ impl StatusApi {
         let request = self.gate.admit::<op::Dial>(caller, request).await?;
         check_note(&request.note)?;
         Ok(self.managers.perform::<op::Dial>(caller, request).await?)
+    }
+}
+
+/// Returns each subscription once, as its owner describes it if the owner has answered.
+fn join_subscriptions(
+    first: v1::SubscriptionsResponse,
+    others: Vec<v1::SubscriptionsResponse>,
+) -> v1::SubscriptionsResponse {
+    let mut missing_groups = first.missing_groups.clone();
+    let mut by_id = BTreeMap::new();
+    for answer in std::iter::once(first).chain(others) {
+        missing_groups.retain(|group| answer.missing_groups.contains(group));
+        for subscription in answer.subscriptions {
+            if subscription.delivery.is_some() || !by_id.contains_key(&subscription.id) {
+                by_id.insert(subscription.id, subscription);
+            }
+        }
+    }
+    v1::SubscriptionsResponse { subscriptions: by_id.into_values().collect(), missing_groups }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_owner_describes_a_subscription_and_only_a_group_that_all_managers_lack_is_missing() {
+        let listed = |id| v1::UserSubscription { id, ..Default::default() };
+        let owned = |id| v1::UserSubscription { delivery: Some(Default::default()), ..listed(id) };
+        let answer =
+            |subscriptions, missing_groups| v1::SubscriptionsResponse { subscriptions, missing_groups };
+        let first = answer(vec![owned(1), listed(2), listed(3)], vec![2, 3]);
+        let other = answer(vec![listed(1), owned(2), listed(3), listed(4)], vec![3, 4]);
+
+        let joined = join_subscriptions(first, vec![other]);
+
+        assert_eq!(joined, answer(vec![owned(1), owned(2), listed(3), listed(4)], vec![3]));
     }
 }

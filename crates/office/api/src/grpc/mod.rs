@@ -20,8 +20,8 @@ use proto::v1::{
     CallDecision, DecideRequest, DialRequest, DialResponse, Document, ExplainRequest, Explanation,
     GetDocumentRequest, GetRequest, HistoryRequest, HistoryResponse, LogInRequest, LogInResponse,
     PersonStates, PresentityState, PublishRequest, PublishResponse, RemoveRequest, Role, SetDocumentRequest,
-    SourcesRequest, SourcesResponse, StatesRequest, UsageDay, UsageRequest, WatchRequest, WatchersRequest,
-    WatchersResponse,
+    SourcesRequest, SourcesResponse, StatesRequest, SubscriptionsRequest, SubscriptionsResponse, UsageDay,
+    UsageRequest, WatchRequest, WatchersRequest, WatchersResponse,
 };
 use rpc::ReplyStream;
 use rpc::v1::call_policy_server::{CallPolicy, CallPolicyServer};
@@ -192,6 +192,13 @@ impl Presence for Grpc {
     async fn watchers(&self, request: Request<WatchersRequest>) -> Answer<WatchersResponse> {
         self.answer("Watchers", request, async |caller, message| {
             self.0.statuses.watchers(&caller, &self.0.addresses.presentity(&message.presentity)?).await
+        })
+        .await
+    }
+
+    async fn subscriptions(&self, request: Request<SubscriptionsRequest>) -> Answer<SubscriptionsResponse> {
+        self.answer("Subscriptions", request, async |caller, message| {
+            self.0.statuses.subscriptions(&caller, &self.0.addresses.presentity(&message.user)?).await
         })
         .await
     }

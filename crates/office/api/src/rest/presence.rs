@@ -47,6 +47,15 @@ pub async fn watchers(
     }))
 }
 
+pub async fn phones(
+    service: Shared,
+    caller: Caller,
+    PresentityPath(user): PresentityPath,
+) -> JsonReply<json::UserPhones> {
+    let found = service.statuses.subscriptions(&caller, &user).await?;
+    Ok(Json(json::UserPhones::new(user.uri(), found)))
+}
+
 pub async fn sources(
     service: Shared,
     caller: Caller,

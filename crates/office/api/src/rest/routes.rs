@@ -13,6 +13,7 @@ pub fn all() -> Vec<BoundRoute> {
     vec![
         bind(routes::PRESENCE, presence::presence),
         bind(routes::WATCHERS, presence::watchers),
+        bind(routes::PHONES, presence::phones),
         bind(routes::SOURCES, presence::sources),
         bind(routes::SET_SOURCE, presence::set_source),
         bind(routes::REMOVE_SOURCE, presence::remove_source),

@@ -6,7 +6,7 @@ use serde_json::json;
 use crate::description::RoutePace;
 use crate::json::{
     Dialled, FeatureCode, History, PresentityState, SeenStates, SetSource, SourceChanged, Sources,
-    WantedPeople, Watchers,
+    UserPhones, WantedPeople, Watchers,
 };
 use crate::names::{CSV, NDJSON, TEXT};
 use crate::query::{CallStateQuery, EventsQuery, ExportQuery, HistoryQuery, PresenceQuery, SourcesQuery};
@@ -28,6 +28,12 @@ routes! {
     WATCHERS: Get "/v1/watchers/{uri}", reply Watchers {
         performs(op::Watchers::INFO);
         returns(200, "The subscriptions.");
+    }
+
+    /// The phones of a user, with their flows and subscriptions
+    PHONES: Get "/v1/phones/{uri}", reply UserPhones {
+        performs(op::Subscriptions::INFO);
+        returns(200, "The phones that have subscriptions.");
     }
 
     /// The live sources of a presentity

@@ -27,6 +27,7 @@ mod pages_admin;
 mod pages_board;
 mod pages_languages;
 mod phone;
+mod phones;
 mod probes;
 mod proxies;
 mod rates;

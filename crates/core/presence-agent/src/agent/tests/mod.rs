@@ -1,6 +1,7 @@
 //! Tests of the whole agent.
 
 mod authorisation;
+mod flows;
 mod limits;
 mod log_in;
 mod maintenance;

@@ -99,8 +99,25 @@ fn a_slow_notify_makes_room_in_the_window_and_closes_the_flow() {
     deliveries.slow(SubscriptionId(1), Instant(1_500));
 
     assert_eq!(deliveries.next_in_queue(), Some(SubscriptionId(5)));
-    let closed = FlowState { is_open: false, lasted: Some(Duration::from_millis(500)), is_due: true };
-    assert_eq!(deliveries.flow_state(SubscriptionId(5), Instant(2_000)), Some(closed));
+    let waiting = deliveries.describe(SubscriptionId(5), Instant(3_500)).unwrap();
+    assert_eq!((waiting.closed_for, waiting.is_due), (Some(2), true));
+}
+
+#[test]
+fn the_time_of_accepted_notifies_begins_again_after_a_slow_notify_and_in_a_new_epoch() {
+    let accepted_for =
+        |deliveries: &Deliveries| deliveries.describe(ID, Instant(60_000)).unwrap().accepted_for;
+    let mut deliveries = notified();
+    deliveries.delivered(ID, Position(5), Instant(10_000));
+    assert_eq!(accepted_for(&deliveries), Some(50));
+
+    start(&mut deliveries, 6);
+    deliveries.slow(ID, Instant(20_000));
+    deliveries.delivered(ID, Position(6), Instant(40_000));
+    assert_eq!(accepted_for(&deliveries), Some(20));
+
+    deliveries.own(ID, 2, Position(6));
+    assert_eq!(accepted_for(&deliveries), None);
 }
 
 #[test]
