@@ -61,6 +61,8 @@ metric_list! {
         "Subscriptions that this manager notifies, those that ended in the last minute included, by `group`.";
     gauge SUBSCRIPTIONS_DIRTY = "vedette_manager_subscriptions_dirty"
         "Subscriptions of this manager whose watcher has not accepted the latest state yet, by `group`.";
+    gauge FLOWS_CLOSED = "vedette_manager_flows_closed"
+        "Flows to phones whose last NOTIFY from this manager has failed or is slow, by `group`. A phone counts at each manager and in each group that has one of its subscriptions.";
     gauge PROGRAM_STREAMS = "vedette_manager_followers"
         "Programs that follow a presentity at this manager, by `group`.";
     counter PROPOSALS = "vedette_manager_proposals_total"
@@ -164,7 +166,7 @@ type Counted = fn(&AgentCounts) -> usize;
 /// replica has are set, those of one manager are added.
 pub struct Gauges {
     replicated: [(Gauge, Counted); 6],
-    own: [(Gauge, usize); 3],
+    own: [(Gauge, usize); 4],
 }
 
 /// The counters of requests by method.
@@ -293,7 +295,8 @@ impl Gauges {
                 (gauge(SUBSCRIPTIONS), |counts| counts.subscriptions),
                 (gauge(MAILBOXES), |counts| counts.mailboxes),
             ],
-            own: [SUBSCRIPTIONS_OWNED, SUBSCRIPTIONS_DIRTY, PROGRAM_STREAMS].map(|name| (gauge(name), 0)),
+            own: [SUBSCRIPTIONS_OWNED, SUBSCRIPTIONS_DIRTY, FLOWS_CLOSED, PROGRAM_STREAMS]
+                .map(|name| (gauge(name), 0)),
         }
     }
 
@@ -301,10 +304,10 @@ impl Gauges {
         for (gauge, count) in &self.replicated {
             gauge.set(count(counts) as f64);
         }
-        self.show_own([counts.owned, counts.dirty, streams]);
+        self.show_own([counts.owned, counts.dirty, counts.closed_flows, streams]);
     }
 
-    fn show_own(&mut self, counts: [usize; 3]) {
+    fn show_own(&mut self, counts: [usize; 4]) {
         for ((gauge, shown), count) in self.own.iter_mut().zip(counts) {
             gauge.increment(count as f64 - *shown as f64);
             *shown = count;
@@ -314,7 +317,7 @@ impl Gauges {
 
 impl Drop for Gauges {
     fn drop(&mut self) {
-        self.show_own([0; 3]);
+        self.show_own([0; 4]);
     }
 }
 
@@ -357,7 +360,8 @@ mod tests {
             let line = format!("{name}{{group=\"1\"}} ");
             text.lines().find_map(|each| each.strip_prefix(&line)).map(str::to_owned)
         };
-        let counts = |owned| AgentCounts { subscriptions: 5, owned, ..AgentCounts::default() };
+        let counts =
+            |owned| AgentCounts { subscriptions: 5, owned, closed_flows: 3, ..AgentCounts::default() };
 
         metrics::with_local_recorder(&recorder, || {
             let mut managers = [2, 3].map(|owned| (Gauges::registered(GroupId(1)), owned));
@@ -367,6 +371,7 @@ mod tests {
             }
             assert_eq!(shown(SUBSCRIPTIONS).as_deref(), Some("5"));
             assert_eq!(shown(SUBSCRIPTIONS_OWNED).as_deref(), Some("5"));
+            assert_eq!(shown(FLOWS_CLOSED).as_deref(), Some("6"));
             assert_eq!(shown(PROGRAM_STREAMS).as_deref(), Some("2"));
 
             let [_, (stopped, _)] = managers;

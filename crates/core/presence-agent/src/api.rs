@@ -3,7 +3,9 @@
 mod person_edit;
 
 use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -549,7 +551,7 @@ impl fmt::Debug for LogIn {
 }
 
 /// Counts for metrics and status requests.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct AgentCounts {
     pub presentities: usize,
     pub publications: usize,
@@ -560,8 +562,11 @@ pub struct AgentCounts {
     pub mailboxes: usize,
     pub owned: usize,
     pub dirty: usize,
+    pub closed_flows: usize,
     /// See [`crate::Agent::due_notify`]. Only the reply to [`ApiRequest::Counts`] has it.
     pub due_notify_ms: u64,
+    /// See [`v1::LostPhones`]. Only the reply to [`ApiRequest::Counts`] has them.
+    pub lost_phones: BTreeMap<SocketAddr, BTreeSet<u32>>,
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! Turns the answers of the managers into the input of the verdict. Managers and API servers both use this conversion.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -66,6 +67,8 @@ fn report(node: &NodeStatus) -> ManagerReport {
         cannot_reach: node.cannot_reach.clone(),
         without_progress: node.without_progress.clone(),
         sync: Duration::from_micros(node.sync_micros),
+        owned: node.groups.iter().filter_map(|group| group.counts).map(|counts| counts.owned).sum(),
+        lost_phones: lost_phones(node),
         diverged: node.diverged.iter().map(|pair| [pair.one, pair.other]).collect(),
         ..ManagerReport::default()
     };
@@ -95,6 +98,14 @@ fn report(node: &NodeStatus) -> ManagerReport {
         },
         ..common
     }
+}
+
+fn lost_phones(node: &NodeStatus) -> BTreeMap<String, BTreeSet<u32>> {
+    let mut by_dispatcher = BTreeMap::<_, BTreeSet<_>>::new();
+    for lost in node.groups.iter().flat_map(|group| &group.lost_phones) {
+        by_dispatcher.entry(lost.dispatcher.clone()).or_default().extend(lost.phones.iter().copied());
+    }
+    by_dispatcher
 }
 
 fn group(node: &NodeStatus, observed: &v1::ObservedGroup) -> GroupReport {

@@ -122,6 +122,7 @@ kinds! {
     Drill "drill" Warning,
     Joining "joining" Warning,
     Withdrawn "withdrawn" Warning,
+    FlowsClosed "flows_closed" Warning,
     UpstreamSilent "upstream_silent" Warning,
     SettingsRefused "settings_refused" Warning,
     DiskLow "disk_low" Warning,

@@ -2,7 +2,7 @@
 //!
 //! Times are durations on the monotonic clock of the reporting manager, so a wrong wall clock changes no verdict.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::findings::ServicePart;
@@ -75,6 +75,11 @@ pub struct ManagerReport {
     pub without_progress: Vec<u64>,
     /// The time of a sync of the log; zero before version 0.5.0.
     pub sync: Duration,
+    /// The number of subscriptions that this manager notifies.
+    pub owned: u64,
+    /// The hashes of the phones that NOTIFYs have stopped reaching in the last 5 minutes, by the inner addresses of their dispatchers; empty
+    /// before version 0.5.0.
+    pub lost_phones: BTreeMap<String, BTreeSet<u32>>,
 }
 
 /// One group, as one manager sees it.
@@ -144,10 +149,11 @@ impl Observations {
                 let contact = &mut process.contact;
                 let listeners = contact.listeners.iter_mut().chain(&mut contact.absent_listeners);
                 for address in std::iter::once(&mut contact.name).chain(listeners) {
-                    let next = numbers.len() + 1;
-                    let number = *numbers.entry(address.clone()).or_insert(next);
-                    *address = format!("#{number}");
+                    *address = numbered(&mut numbers, address);
                 }
+            }
+            for (dispatcher, phones) in std::mem::take(&mut report.lost_phones) {
+                report.lost_phones.insert(numbered(&mut numbers, &dispatcher), phones);
             }
         }
     }
@@ -190,4 +196,10 @@ impl ObservedMember {
     pub(crate) fn part(&self) -> ServicePart {
         ServicePart::Manager(self.name.clone())
     }
+}
+
+/// Returns `#` and the number of an address. A new address gets the next number.
+fn numbered(numbers: &mut BTreeMap<String, usize>, address: &str) -> String {
+    let next = numbers.len() + 1;
+    format!("#{}", numbers.entry(address.to_owned()).or_insert(next))
 }

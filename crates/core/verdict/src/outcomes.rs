@@ -1,6 +1,7 @@
-//! Judges what has happened to phones: the requests that dispatchers could not serve, and the NOTIFYs that managers have not sent.
+//! Judges what has happened to phones: the requests that dispatchers could not serve, the NOTIFYs that managers have not sent, and the
+//! NOTIFYs that have not arrived.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::failed_requests::{FailedRequests, RequestServer};
@@ -12,6 +13,12 @@ use crate::words;
 
 /// A takeover with an election delays a NOTIFY by less than this time, and so is no finding.
 const MAX_NOTIFY_DELAY: Duration = Duration::from_secs(5);
+/// Some phones are always being switched off, and more of them in a large cluster. So a finding needs one lost phone for so many
+/// subscriptions, which is 1 % of phones with ten keys each.
+const SUBSCRIPTIONS_PER_LOST_PHONE: u64 = 1_000;
+const MIN_LOST_PHONES: u64 = 20;
+/// A group reports no more phones of a dispatcher, so a finding must not need more.
+const MAX_LOST_PHONES: u64 = 1_000;
 
 /// Adds the findings about requests and NOTIFYs. Reads `verdict.processes`, so the processes must be judged first.
 pub(crate) fn judge(observations: &Observations, groups: &[GroupState<'_>], verdict: &mut ClusterVerdict) {
@@ -24,6 +31,7 @@ pub(crate) fn judge(observations: &Observations, groups: &[GroupState<'_>], verd
     }
     let mut findings: Vec<_> = by_server.into_iter().map(|(server, all)| of_server(server, &all)).collect();
     findings.extend(observations.serving_site().filter_map(|member| overdue_notify(member, groups)));
+    findings.extend(closed_flows(observations));
     if findings.iter().any(|finding| finding.kind.is_outage()) {
         verdict.served = verdict.served.min(PhonesServed::Partly);
     }
@@ -99,4 +107,31 @@ fn overdue_notify(member: &ObservedMember, groups: &[GroupState<'_>]) -> Option<
             member.name
         ),
     ))
+}
+
+/// Returns a finding for each dispatcher at which many phones were lost together. It is only a warning, because the dead line of one large
+/// customer looks the same as a fault of the dispatcher's network.
+fn closed_flows(observations: &Observations) -> Vec<Finding> {
+    let mut by_dispatcher = BTreeMap::<&str, BTreeSet<u32>>::new();
+    let mut subscriptions = 0;
+    for report in observations.serving_site().filter_map(|member| member.report.as_ref()) {
+        subscriptions += report.owned;
+        for (dispatcher, phones) in &report.lost_phones {
+            by_dispatcher.entry(dispatcher).or_default().extend(phones);
+        }
+    }
+    let many = (subscriptions / SUBSCRIPTIONS_PER_LOST_PHONE).clamp(MIN_LOST_PHONES, MAX_LOST_PHONES);
+    by_dispatcher.retain(|_, phones| phones.len() as u64 >= many);
+    let mut findings = Vec::new();
+    for (dispatcher, phones) in by_dispatcher {
+        findings.push(FindingKind::FlowsClosed.at(
+            ServicePart::Dispatcher(dispatcher.to_owned()),
+            format!(
+                "At least {} phones at dispatcher {dispatcher} have stopped answering NOTIFYs in the last 5 minutes, so their lamps show old states.",
+                phones.len()
+            ),
+            "Unless a customer's line is down, check the load balancer, the firewall and the NAT in front of that dispatcher.",
+        ));
+    }
+    findings
 }

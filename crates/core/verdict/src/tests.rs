@@ -448,6 +448,52 @@ fn an_overdue_notify_is_an_outage_unless_its_manager_is_behind() {
 }
 
 #[test]
+fn twenty_phones_that_are_lost_at_one_dispatcher_are_a_warning() {
+    let mut observed = cluster("abc", 0);
+    report(&mut observed, 1).lost_phones =
+        [("d1".into(), (0..15).collect()), ("d2".into(), (20..35).collect())].into();
+    report(&mut observed, 2).lost_phones = [("d1".into(), (0..19).collect())].into();
+    assert_eq!(found(&observed), NONE);
+
+    report(&mut observed, 3).lost_phones = [("d1".into(), [19].into())].into();
+
+    let verdict = judge(&observed);
+    assert_eq!(found(&observed), ["flows_closed d1"]);
+    assert!(verdict.findings[0].text.starts_with("At least 20 phones at dispatcher d1"));
+    assert!(verdict.is_well() && verdict.served == PhonesServed::Yes);
+    observed.hide_addresses();
+    assert_eq!(found(&observed), ["flows_closed #1"]);
+}
+
+#[test]
+fn a_large_cluster_needs_more_lost_phones_but_not_more_than_a_group_reports() {
+    for (owned, lost, is_found) in [(100_000, 299, false), (100_000, 300, true), (5_000_000, 1_000, true)] {
+        let mut observed = cluster("abc", 0);
+        (1..=3).for_each(|node| report(&mut observed, node).owned = owned);
+
+        report(&mut observed, 1).lost_phones = [("d1".into(), (0..lost).collect())].into();
+
+        assert_eq!(found(&observed) == ["flows_closed d1"], is_found, "{lost} of {owned}");
+    }
+}
+
+#[test]
+fn a_phone_that_several_groups_have_lost_counts_once() {
+    let group = |phones| proto::v1::GroupStatus {
+        lost_phones: vec![proto::v1::LostPhones { dispatcher: "d1".into(), phones }],
+        counts: Some(proto::v1::Counts { owned: 4, ..Default::default() }),
+        ..Default::default()
+    };
+    let groups = vec![group(vec![1, 2]), group(vec![2, 3])];
+    let status = proto::v1::NodeStatus { groups, members: vec![Default::default()], ..Default::default() };
+
+    let mut observed = Observations::of(&[(String::new(), Ok(status))]);
+
+    let report = report(&mut observed, 1);
+    assert_eq!((report.owned, report.lost_phones["d1"].len()), (8, 3));
+}
+
+#[test]
 fn one_finding_names_all_processes_that_have_refused_their_settings() {
     let mut observed = cluster("abc", 0);
     report(&mut observed, 2).has_refused_settings = true;

@@ -353,6 +353,10 @@ pub fn group(group: &Group, counts: AgentCounts) -> v1::GroupStatus {
         Role::Learner => "learner",
         Role::Stopped => "stopped",
     };
+    let lost_phones = counts.lost_phones.into_iter().map(|(dispatcher, phones)| v1::LostPhones {
+        dispatcher: dispatcher.to_string(),
+        phones: phones.into_iter().collect(),
+    });
     v1::GroupStatus {
         group: group.id().0,
         role: role.to_owned(),
@@ -368,6 +372,7 @@ pub fn group(group: &Group, counts: AgentCounts) -> v1::GroupStatus {
         complete_until: complete_until.map_or(0, |stamp| stamp.log),
         calendar_complete_until: complete_until.map(|stamp| stamp.calendar_time()),
         voters: group.voters().into_iter().map(|node| node.0).collect(),
+        lost_phones: lost_phones.collect(),
         counts: Some(v1::Counts {
             due_notify_ms: counts.due_notify_ms,
             presentities: counts.presentities as u64,
@@ -377,6 +382,7 @@ pub fn group(group: &Group, counts: AgentCounts) -> v1::GroupStatus {
             subscriptions: counts.subscriptions as u64,
             owned: counts.owned as u64,
             dirty: counts.dirty as u64,
+            closed_flows: counts.closed_flows as u64,
         }),
     }
 }

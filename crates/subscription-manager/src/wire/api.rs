@@ -154,8 +154,11 @@ fields! { api::PresentityState, v1::WireState {
 }}
 fields! { api::LiveSource, v1::WireSource { source, event, document, seconds_left, documented_at } }
 fields! { api::WatcherState, v1::WireWatcher { watcher, event, pending, seconds_left, owner, call_id, tenant } }
+// Each manager reports its own flows in its status.
 fields! { api::AgentCounts, v1::WireCounts {
     presentities, publications, sources, bindings, subscriptions, mailboxes, owned, dirty, due_notify_ms,
+} local {
+    closed_flows: 0, lost_phones: Default::default()
 }}
 tuple! { (ForwardTarget, u32), v1::WireLateForward { target, seconds } }
 

@@ -1,5 +1,7 @@
 //! Passes each request of the API to its operation, and lets the shell read the state.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use document_kinds::DocumentKind;
 use placement::{NodeId, PresentityKey};
@@ -37,7 +39,8 @@ impl Agent {
         let reply = match request {
             ApiRequest::Counts => {
                 let due_notify_ms = self.due_notify(now.monotonic).as_millis() as u64;
-                ApiReply::Counts(AgentCounts { due_notify_ms, ..self.counts() })
+                let lost_phones = self.notifier.lost_phones(now.monotonic);
+                ApiReply::Counts(AgentCounts { due_notify_ms, lost_phones, ..self.counts() })
             }
             _ if !cx.is_serving() => cx.api_refusal(),
             _ if operations::has_moved_api(cx, &request) => MOVED,
@@ -186,11 +189,6 @@ impl Agent {
         self.notifier.due_notify(now)
     }
 
-    /// Returns the dispatcher of each flow whose phone is not reached, and since when that flow is closed.
-    pub fn unreached_flows(&self) -> impl Iterator<Item = (std::net::SocketAddr, sip::Instant)> {
-        self.notifier.unreached_flows()
-    }
-
     pub fn counts(&self) -> AgentCounts {
         let (owned, dirty) = self.notifier.counts();
         AgentCounts {
@@ -202,7 +200,9 @@ impl Agent {
             mailboxes: self.shard.users_with_messages().count(),
             owned,
             dirty,
+            closed_flows: self.notifier.closed_flows(),
             due_notify_ms: 0,
+            lost_phones: BTreeMap::new(),
         }
     }
 }

@@ -161,9 +161,12 @@ impl Notifier {
         self.deliveries.waits_since().map_or(Duration::ZERO, |since| now - since)
     }
 
-    /// Returns the dispatcher of each flow whose phone is not reached, and since when that flow is closed.
-    pub fn unreached_flows(&self) -> impl Iterator<Item = (SocketAddr, Instant)> {
-        self.deliveries.closed.unreached()
+    pub fn closed_flows(&self) -> usize {
+        self.deliveries.closed.len()
+    }
+
+    pub fn lost_phones(&self, now: Instant) -> BTreeMap<SocketAddr, BTreeSet<u32>> {
+        self.deliveries.closed.lost_phones(now)
     }
 
     /// Returns the lists, for the answers of billing and the messages of other groups.

@@ -295,6 +295,9 @@ pub struct GroupCounts {
     /// The age of the oldest NOTIFY that is due at this node and was not sent. A NOTIFY that waits for its phone does not count.
     #[serde(default)]
     pub due_notify_ms: u64,
+    /// The flows whose last NOTIFY from this node has failed or is slow.
+    #[serde(default)]
+    pub closed_flows: u64,
 }
 
 /// `GET /v1/members`, and the response to a change of a member.
@@ -464,5 +467,5 @@ impl From<v1::GroupStatus> for GroupStatus {
 }
 
 from_message!(Counts => GroupCounts {
-    presentities, publications, sources, bindings, subscriptions, owned, dirty, due_notify_ms
+    presentities, publications, sources, bindings, subscriptions, owned, dirty, due_notify_ms, closed_flows
 });

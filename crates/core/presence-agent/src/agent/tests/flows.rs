@@ -46,6 +46,26 @@ fn another_manager_lists_the_subscription_without_its_flow() {
     assert_eq!((found.len(), &*found[0].address, &found[0].delivery), (1, "198.51.100.7:40000", &None));
 }
 
+#[test]
+fn a_silent_phone_is_lost_from_its_first_time_out_until_its_flow_has_been_closed_for_five_minutes() {
+    let mut manager = subscribed();
+
+    for (seconds, lost) in [(1..=30, 0), (31..=40, 1), (41..=290, 1), (291..=310, 0)] {
+        let end = *seconds.end();
+        run(&mut manager, seconds);
+
+        let ApiReply::Counts(counts) = ask(&mut manager, ApiRequest::Counts, end) else {
+            panic!("no counts")
+        };
+        let at_dispatcher = counts.lost_phones.get(&DISPATCHER.parse().unwrap());
+        assert_eq!(
+            (counts.closed_flows, at_dispatcher.map_or(0, |phones| phones.len())),
+            (1, lost),
+            "{end} s"
+        );
+    }
+}
+
 /// Returns the owner of a subscription of bob to alice. Bob's phone answers no NOTIFY.
 fn subscribed() -> Manager {
     let mut manager = Manager::start(AgentConfig { secret: Secret::new(SECRET), ..config(true) }, None);

@@ -64,6 +64,12 @@ pub(super) struct Repeats {
     pub failed: Vec<SubscriptionId>,
 }
 
+/// A phone counts as lost for this time after its flow has closed. Otherwise a phone that has left for good would count until its
+/// subscriptions expire.
+const LOST_FOR: Duration = Duration::from_secs(300);
+/// The most lost phones of one dispatcher in the status. The verdict needs no more.
+const MAX_LOST: usize = 1_000;
+
 /// Returns the pause after this many retries: 1 s, doubled up to 32 s.
 pub(super) fn back_off(retries: u32) -> Duration {
     Duration::from_secs(1 << retries.min(5))
@@ -178,9 +184,22 @@ impl ClosedFlows {
         self.flows.get(&flow).map(|closed| closed.since)
     }
 
-    /// Returns the dispatcher of each flow whose phone is not reached, and since when that flow is closed.
-    pub fn unreached(&self) -> impl Iterator<Item = (SocketAddr, Instant)> {
-        self.flows.values().filter_map(|closed| Some((closed.unreached_at?, closed.since)))
+    pub fn len(&self) -> usize {
+        self.flows.len()
+    }
+
+    /// Returns the phones that are not reached and whose flows have closed lately, by their dispatchers. A phone has the same hash at
+    /// every manager.
+    pub fn lost_phones(&self, now: Instant) -> BTreeMap<SocketAddr, BTreeSet<u32>> {
+        let mut lost = BTreeMap::<_, BTreeSet<_>>::new();
+        for (flow, closed) in self.flows.iter().filter(|(_, closed)| now - closed.since < LOST_FOR) {
+            let Some(dispatcher) = closed.unreached_at else { continue };
+            let phones = lost.entry(dispatcher).or_default();
+            if phones.len() < MAX_LOST {
+                phones.insert(flow.user.wrapping_add(flow.contact));
+            }
+        }
+        lost
     }
 
     fn close(&mut self, flow: FlowId, now: Instant) -> &mut Closed {
@@ -265,6 +284,21 @@ pub(super) mod tests {
         flows.take_retries(Instant(1_000), |_| false);
 
         assert_eq!((flows.closed_since(DESK), flows.next_retry()), (None, None));
+    }
+
+    #[test]
+    fn a_phone_that_refuses_is_not_lost_and_a_dispatcher_has_a_limited_number_of_lost_phones() {
+        let [one, other] = ["10.0.0.1:7000", "10.0.0.2:7000"].map(|address| address.parse().unwrap());
+        let mut flows = ClosedFlows::default();
+        let unreached = [Some(one); 2 * MAX_LOST].into_iter().chain([Some(other), None]);
+        for (number, dispatcher) in (0..).zip(unreached) {
+            flows.add_failed(phone(number, number), ONE, Instant(0));
+            flows.set_unreached(phone(number, number), dispatcher);
+        }
+
+        let lost = flows.lost_phones(Instant(1_000));
+
+        assert_eq!((lost.len(), lost[&one].len(), lost[&other].len()), (2, MAX_LOST, 1));
     }
 
     pub const fn phone(way: u32, user: u32) -> FlowId {
