@@ -3,7 +3,9 @@
 mod person_edit;
 
 use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -81,6 +83,8 @@ pub enum ApiRequest {
     },
     /// See [`ExplainedSubscription::last_notify`].
     LastNotify(SubscriptionId),
+    /// The subscriptions of a user to the presentities of this group. Only for an agent of the same manager.
+    Subscriptions(PresentityKey),
     /// The state for a token.
     State(PresentityKey),
     /// Whether there is any state besides watchers.
@@ -120,6 +124,7 @@ impl ApiRequest {
             | Self::Lists
             | Self::AllLists
             | Self::LastNotify(_)
+            | Self::Subscriptions(_)
             | Self::StoredIn(_)
             | Self::Usage(_)
             | Self::Unvouched(_)
@@ -428,6 +433,7 @@ pub enum ApiReply {
     State(PresentityState),
     HasState(bool),
     LastNotify(String),
+    Subscriptions(Vec<v1::UserSubscription>),
     Sources(Vec<LiveSource>),
     Watchers(Vec<WatcherState>),
     History(Vec<HistoryEntry>),
@@ -545,7 +551,7 @@ impl fmt::Debug for LogIn {
 }
 
 /// Counts for metrics and status requests.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct AgentCounts {
     pub presentities: usize,
     pub publications: usize,
@@ -556,8 +562,11 @@ pub struct AgentCounts {
     pub mailboxes: usize,
     pub owned: usize,
     pub dirty: usize,
+    pub closed_flows: usize,
     /// See [`crate::Agent::due_notify`]. Only the reply to [`ApiRequest::Counts`] has it.
     pub due_notify_ms: u64,
+    /// See [`v1::LostPhones`]. Only the reply to [`ApiRequest::Counts`] has them.
+    pub lost_phones: BTreeMap<SocketAddr, BTreeSet<u32>>,
 }
 
 #[cfg(test)]

@@ -52,6 +52,8 @@ oneof! { api::ApiRequest, v1::WireApiRequest, v1::wire_api_request::Kind {
     Self::ChangeCatalogue(_) | Self::SetInCatalogue(_) => {
         return Err(WireFault::Unsendable("a change of the catalogue"));
     }
+    // Only the owner knows a flow, so the API role asks each manager.
+    Self::Subscriptions(_) => return Err(WireFault::Unsendable("a read of flows")),
 }}
 
 oneof! { api::BoardReader, v1::WireReader, v1::wire_reader::Kind {
@@ -107,6 +109,8 @@ oneof! { api::ApiReply, v1::WireApiReply, v1::wire_api_reply::Kind {
     NeedsLevel(level) = NeedsLevel(level),
     Short(bound) = Short(bound),
     Unknown = Unknown(()),
+} to_wire {
+    Self::Subscriptions(_) => return Err(WireFault::Unsendable("a read of flows")),
 }}
 
 oneof! { CommandRefusal, v1::WireRefusal, v1::wire_refusal::Kind {
@@ -150,8 +154,11 @@ fields! { api::PresentityState, v1::WireState {
 }}
 fields! { api::LiveSource, v1::WireSource { source, event, document, seconds_left, documented_at } }
 fields! { api::WatcherState, v1::WireWatcher { watcher, event, pending, seconds_left, owner, call_id, tenant } }
+// Each manager reports its own flows in its status.
 fields! { api::AgentCounts, v1::WireCounts {
     presentities, publications, sources, bindings, subscriptions, mailboxes, owned, dirty, due_notify_ms,
+} local {
+    closed_flows: 0, lost_phones: Default::default()
 }}
 tuple! { (ForwardTarget, u32), v1::WireLateForward { target, seconds } }
 

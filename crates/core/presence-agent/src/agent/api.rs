@@ -1,5 +1,7 @@
 //! Passes each request of the API to its operation, and lets the shell read the state.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use document_kinds::DocumentKind;
 use placement::{NodeId, PresentityKey};
@@ -37,7 +39,8 @@ impl Agent {
         let reply = match request {
             ApiRequest::Counts => {
                 let due_notify_ms = self.due_notify(now.monotonic).as_millis() as u64;
-                ApiReply::Counts(AgentCounts { due_notify_ms, ..self.counts() })
+                let lost_phones = self.notifier.lost_phones(now.monotonic);
+                ApiReply::Counts(AgentCounts { due_notify_ms, lost_phones, ..self.counts() })
             }
             _ if !cx.is_serving() => cx.api_refusal(),
             _ if operations::has_moved_api(cx, &request) => MOVED,
@@ -114,6 +117,9 @@ impl Agent {
             }
             ApiRequest::State(key) => ApiReply::State(self.presentity(&key)),
             ApiRequest::LastNotify(id) => ApiReply::LastNotify(self.notifier.last_notify(id)),
+            ApiRequest::Subscriptions(user) => {
+                ApiReply::Subscriptions(self.notifier.subscriptions_of(cx, &user))
+            }
             ApiRequest::HasState(key) => ApiReply::HasState(self.holds(&key)),
             ApiRequest::Sources(key) => ApiReply::Sources(reads::sources(cx, &key)),
             ApiRequest::Watchers(key) => ApiReply::Watchers(self.watchers(&key, now)),
@@ -183,20 +189,6 @@ impl Agent {
         self.notifier.due_notify(now)
     }
 
-    /// Returns the state of the flow of a subscription; `None` if this node does not own it.
-    pub fn flow_state(
-        &self,
-        id: crate::shard::SubscriptionId,
-        now: sip::Instant,
-    ) -> Option<crate::FlowState> {
-        self.notifier.flow_state(id, now)
-    }
-
-    /// Returns the dispatcher of each flow whose phone is not reached, and since when that flow is closed.
-    pub fn unreached_flows(&self) -> impl Iterator<Item = (std::net::SocketAddr, sip::Instant)> {
-        self.notifier.unreached_flows()
-    }
-
     pub fn counts(&self) -> AgentCounts {
         let (owned, dirty) = self.notifier.counts();
         AgentCounts {
@@ -208,7 +200,9 @@ impl Agent {
             mailboxes: self.shard.users_with_messages().count(),
             owned,
             dirty,
+            closed_flows: self.notifier.closed_flows(),
             due_notify_ms: 0,
+            lost_phones: BTreeMap::new(),
         }
     }
 }

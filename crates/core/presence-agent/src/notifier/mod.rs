@@ -28,7 +28,7 @@ use crate::requests::subscribe::Condition;
 use crate::subscription_log::log_subscription;
 use crate::values::disposition::Disposition;
 use crate::values::next_hop::NextHop;
-use deliveries::{Deliveries, FlowState};
+use deliveries::Deliveries;
 use document_kinds::DocumentKind;
 use entry_times::EntryTimes;
 use flow_signs::WantedProbes;
@@ -161,13 +161,12 @@ impl Notifier {
         self.deliveries.waits_since().map_or(Duration::ZERO, |since| now - since)
     }
 
-    pub fn flow_state(&self, id: SubscriptionId, now: Instant) -> Option<FlowState> {
-        self.deliveries.flow_state(id, now)
+    pub fn closed_flows(&self) -> usize {
+        self.deliveries.closed.len()
     }
 
-    /// Returns the dispatcher of each flow whose phone is not reached, and since when that flow is closed.
-    pub fn unreached_flows(&self) -> impl Iterator<Item = (SocketAddr, Instant)> {
-        self.deliveries.closed.unreached()
+    pub fn lost_phones(&self, now: Instant) -> BTreeMap<SocketAddr, BTreeSet<u32>> {
+        self.deliveries.closed.lost_phones(now)
     }
 
     /// Returns the lists, for the answers of billing and the messages of other groups.
