@@ -260,8 +260,9 @@ impl Network {
         self.last_connection
     }
 
-    pub fn disconnect_phone(&mut self, connection: u64) {
-        self.connections.remove(&connection);
+    /// Returns the dispatcher of the connection, if that was open.
+    pub fn disconnect_phone(&mut self, connection: u64) -> Option<usize> {
+        self.connections.remove(&connection)
     }
 
     pub fn disconnect_phones_of(&mut self, dispatcher: usize) {
@@ -270,7 +271,11 @@ impl Network {
 
     /// Returns whether a dispatcher can send over a flow.
     pub fn is_open(&self, flow: &Flow, dispatcher: usize) -> bool {
-        flow.connection == 0 || self.connections.get(&flow.connection) == Some(&dispatcher)
+        flow.connection == 0 || self.has_connection(flow.connection, dispatcher)
+    }
+
+    pub fn has_connection(&self, connection: u64, dispatcher: usize) -> bool {
+        self.connections.get(&connection) == Some(&dispatcher)
     }
 
     fn link(&mut self, from: Host, to: Host) -> &mut Link {

@@ -232,6 +232,7 @@ impl History {
                 self.boots.entry(NodeId(boot.node)).or_default().push((index, boot.incarnation));
             }
             Kind::SetSource(_) => seen.count(Seen::CallReported),
+            Kind::MovePhone(_) => seen.count(Seen::FlowMoved),
             Kind::SetDocument(_) => seen.count(Seen::RulesChanged),
             Kind::SetSubscriptionState(_) => seen.count(Seen::DecisionApplied),
             Kind::TakeOver(take) => {
@@ -294,7 +295,8 @@ impl History {
     pub fn record_ownerships(&mut self, index: u64) {
         for (_, subscription) in self.shard.subscriptions() {
             let tag = subscription.dialog.local_tag();
-            let shown = !subscription.is_pending() && subscription.ended != Some(Ended::Rejected);
+            let has_lost_right = matches!(subscription.ended, Some(Ended::Rejected | Ended::Deactivated));
+            let shown = !subscription.is_pending() && !has_lost_right;
             let owner = subscription.owner;
             let epoch = subscription.epoch;
             let now = Ownership { from: index, owner, epoch, shown };

@@ -1,5 +1,6 @@
 //! The checks of every workload, and the points at which the service calls the checks of single workloads.
 
+use sip::control::FlowReport;
 use sip::{Message, Method};
 
 use super::notifies::Sender;
@@ -60,6 +61,10 @@ impl World {
     /// Checks a request or response at the moment at which an agent sends it.
     pub fn check_sent(&mut self, place: Place, message: &Message, has_lease: bool) {
         self.trace(|| format!("{place:?} sends {}", names::summary(message)));
+        // A request for probes shows no state, and needs no lease.
+        if FlowReport::is(message) {
+            return;
+        }
         let group = &self.groups[place.group];
         let applied = group.log.applied(place.node);
         if message.is_request() && message.method() == Method::Notify {

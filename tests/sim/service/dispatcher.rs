@@ -124,11 +124,29 @@ impl World {
         }
     }
 
+    /// Sends a keep-alive from the address of a phone.
+    pub fn send_keep_alive(&mut self, dispatcher: usize, flow: Flow) {
+        self.seen.count(Seen::KeepAlive);
+        self.trace(|| format!("{} sends a keep-alive to dispatcher {dispatcher}", flow.remote));
+        for time in self.network.arrivals_over(&flow, Host::Phones, Host::Dispatcher(dispatcher), self.now) {
+            self.at(time, move |world| {
+                if let Some(dispatcher) = world.receiver_of(&flow, dispatcher) {
+                    world.with_proxy(dispatcher, |proxy, now, _| proxy.handle_sign_of_life(&flow, now));
+                }
+            });
+        }
+    }
+
+    /// Closes the connection of a phone, if the flow has one.
+    pub fn close_connection(&mut self, flow: Flow) {
+        if let Some(dispatcher) = self.network.disconnect_phone(flow.connection) {
+            self.with_proxy(dispatcher, |proxy, now, _| proxy.handle_flow_closed(&flow, now));
+        }
+    }
+
     /// Handles a message at the public listener.
     pub fn dispatcher_receives(&mut self, dispatcher: usize, flow: Flow, bytes: Bytes) {
-        let receiver =
-            if flow.transport.reliable() { Some(dispatcher) } else { self.address_holder(dispatcher) };
-        let Some(dispatcher) = receiver else { return };
+        let Some(dispatcher) = self.receiver_of(&flow, dispatcher) else { return };
         let message = parse(bytes);
         self.with_proxy(dispatcher, |proxy, now, sockets| {
             proxy.handle_phone_message(&message, &flow, now, sockets)
@@ -182,6 +200,11 @@ impl World {
             }
             self.with_proxy(dispatcher, Proxy::handle_timeout);
         }
+    }
+
+    /// Returns the dispatcher that gets what a phone sends to `dispatcher`. Datagrams follow the address.
+    fn receiver_of(&self, flow: &Flow, dispatcher: usize) -> Option<usize> {
+        if flow.transport.reliable() { Some(dispatcher) } else { self.address_holder(dispatcher) }
     }
 
     fn ping_manager(&mut self, dispatcher: usize, node: usize) {
@@ -347,6 +370,10 @@ impl proxy::Network for Sockets<'_> {
         }
         self.sent.push((Receiver::Phone(*to), request));
         Ok(())
+    }
+
+    fn is_open(&self, connection: u64) -> bool {
+        self.network.has_connection(connection, self.dispatcher)
     }
 
     fn request_phone_over_tcp(&mut self, _: SocketAddr, _: Bytes) -> Result<(), Unsent> {

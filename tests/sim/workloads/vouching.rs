@@ -87,14 +87,15 @@ impl World {
     }
 
     pub fn desk_receives(&mut self, flow: Flow, message: &Message) {
-        let Some(mut request) = self.office.requests.get(message.call_id()).cloned() else { return };
         if message.is_request() {
+            let of_desk = self.office.desks.iter().find(|desk| desk.flow == flow).map(|desk| desk.dispatcher);
             let is_open = |dispatcher: &usize| self.network.is_open(&flow, *dispatcher);
-            if let Some(dispatcher) = (0..DISPATCHERS).find(is_open) {
+            if let Some(dispatcher) = of_desk.into_iter().chain(0..DISPATCHERS).find(is_open) {
                 self.phone_sends(dispatcher, flow, &ResponseWriter::new(message, 200).finish());
             }
             return;
         }
+        let Some(mut request) = self.office.requests.get(message.call_id()).cloned() else { return };
         let Some((realm, nonce)) = digest::issued_nonces(message).next() else { return };
         assert_eq!(realm, REALM, "the phone would ask its user for a password");
         if request.nonce.is_some() || message.cseq().is_ok_and(|cseq| cseq.number != request.cseq) {
@@ -172,7 +173,8 @@ impl World {
                 desk.moves += 1;
                 desk.dispatcher = dispatcher;
                 let moves = desk.moves;
-                self.network.disconnect_phone(desk.flow.connection);
+                let flow = desk.flow;
+                self.close_connection(flow);
                 self.office.desks[user].flow = self.open_flow(user, moves, dispatcher);
             }
             3..6 if !desk.flow.transport.reliable() => desk.dispatcher = dispatcher,

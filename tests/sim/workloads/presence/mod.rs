@@ -145,6 +145,19 @@ impl World {
                 self.at(from, move |world| world.move_phone(number));
             }
         }
+        for _ in 0..self.rng.between(0, 8) {
+            let time = self.any_time_of_faults();
+            self.at(time, World::keep_any_phone_alive);
+        }
+    }
+
+    /// Sends a keep-alive from the address of a phone. Over UDP it may reach any dispatcher, as a forged one does.
+    fn keep_any_phone_alive(&mut self) {
+        let phone = &self.presence.phones[self.rng.index(self.presence.phones.len())];
+        let flow = phone.flow();
+        let dispatcher =
+            if flow.transport.reliable() { phone.dispatcher } else { self.rng.index(DISPATCHERS) };
+        self.send_keep_alive(dispatcher, flow);
     }
 
     /// Changes the address or the connection of a phone.
@@ -152,10 +165,10 @@ impl World {
         self.trace(|| format!("phone {number} moves"));
         let drawn = self.rng.index(DISPATCHERS);
         let Some(dispatcher) = self.address_holder(drawn) else { return };
+        self.close_connection(self.presence.phones[number].flow());
         let phone = &mut self.presence.phones[number];
         phone.dispatcher = dispatcher;
         if phone.transport.reliable() {
-            self.network.disconnect_phone(phone.connection);
             phone.connection = self.network.connect_phone(phone.dispatcher);
         } else if self.rng.percent(60) {
             self.presence.reused_addresses.insert(phone.address);

@@ -187,9 +187,13 @@ impl Phone {
     }
 
     pub fn receive(&mut self, message: Message, now: u64, rng: &mut Rng) {
-        match message.is_request() {
-            true => self.notified(&message),
-            false => self.answered(message, now, rng),
+        if !message.is_request() {
+            self.answered(message, now, rng);
+        } else if message.method() == Method::Options {
+            self.seen.count(Seen::ProbeAnswered);
+            self.outgoing.push(ResponseWriter::new(&message, 200).finish());
+        } else {
+            self.notified(&message);
         }
     }
 
