@@ -68,7 +68,7 @@ impl Proxy {
     ) {
         self.presence.record_datagram(from, now);
         if message.is_request() {
-            self.presence.record_sign_of_life(from);
+            self.presence.record_sign_of_life(from, now);
             self.presence.record_proxy_connection(from);
             self.phone_request(message, from, now, network);
         } else {
@@ -209,7 +209,7 @@ impl Proxy {
     /// Records a keep-alive, or other data without a message.
     pub fn handle_sign_of_life(&mut self, from: &Flow, now: Instant) {
         self.presence.record_datagram(from, now);
-        self.presence.record_sign_of_life(from);
+        self.presence.record_sign_of_life(from, now);
     }
 
     /// Answers a keep-alive that is not SIP, such as STUN, unless its source exceeds its rate.

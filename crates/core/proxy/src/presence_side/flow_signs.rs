@@ -22,6 +22,8 @@ pub(crate) struct FlowSigns {
     /// Connections that have ended, each with the time of its sign.
     disconnected: VecDeque<(Instant, Flow)>,
     probes: Cache<UdpFlow, Probe>,
+    /// Behind a balancer, the last sign of life of each flow that this dispatcher may not send to.
+    unproven: Cache<UdpFlow, Instant>,
     report_key: Secret,
     probe_key: Secret,
 }
@@ -49,6 +51,7 @@ impl FlowSigns {
             dropped: 0,
             disconnected: VecDeque::new(),
             probes: Cache::new(MAX_SIGNS),
+            unproven: Cache::new(MAX_SIGNS),
             report_key: secret.derive("flow"),
             probe_key: secret.derive(&format!("probe {random}")),
         }
@@ -57,8 +60,11 @@ impl FlowSigns {
 
 impl PresenceSide {
     /// Records a request or a keep-alive.
-    pub fn record_sign_of_life(&mut self, from: &Flow) {
+    pub fn record_sign_of_life(&mut self, from: &Flow, now: Instant) {
         self.add_sign(from, FlowSign::Heard);
+        if let Some(flow) = udp_flow(from).filter(|flow| !self.may_notify(*flow)) {
+            self.flow_signs.unproven.insert(flow, now);
+        }
     }
 
     /// Records the response to a SUBSCRIBE, PUBLISH or REGISTER. Only a sender that is authenticated gets a 2xx.
@@ -123,6 +129,15 @@ impl PresenceSide {
             self.adopt_flow(from, now);
         }
         true
+    }
+
+    /// Probes a flow whose NOTIFY this dispatcher refuses, if a sign of life has come from it. After a restart the routes of its phones
+    /// still lead here, so no manager has asked for a probe at their last keep-alives, and the lamps would wait for the next ones.
+    pub(super) fn probe_unproven(&mut self, to: &Flow, now: Instant, network: &mut dyn Network) {
+        let heard_at = udp_flow(to).and_then(|flow| self.flow_signs.unproven.remove(&flow));
+        if heard_at.is_some_and(|at| now - at < BALANCED_FLOW) {
+            self.send_probe(to, now, network);
+        }
     }
 
     /// Sends one OPTIONS without retransmissions. Its branch is a signature, so only a host that receives at the address can answer it.

@@ -9,6 +9,7 @@ use sip::{Instant, Message, Method, Transport};
 use super::flow_signs::BALANCED_FLOW;
 use super::{PresenceSide, udp_flow};
 use crate::deliver::PhoneDelivery;
+use crate::keep_alive::UdpFlow;
 use crate::local_addresses::Flow;
 use crate::network::{DropReason, Network, ProxyEvent, Queue, Unsent, full};
 use crate::oversize::{self, OversizePolicy};
@@ -27,7 +28,11 @@ impl PresenceSide {
         let manager = hidden_manager(request, source);
         let mut delivery = self.deliverer.request(request, manager, &self.local)?;
         if request.method() == Method::Notify {
-            self.keep_flow_of_subscription(request, &delivery.to, now)?;
+            if udp_flow(&delivery.to).is_some_and(|flow| !self.may_notify(flow)) {
+                self.probe_unproven(&delivery.to, now, network);
+                return Err(ProxyRefusal::FlowFailed);
+            }
+            self.keep_flow_of_subscription(request, &delivery.to, now);
             if let Some(connection) = self.newer_connection(request, &delivery.to, network) {
                 delivery.to.connection = connection;
             }
@@ -181,22 +186,17 @@ impl PresenceSide {
     }
 
     /// Keeps the flow of a NOTIFY open until its subscription expires. Otherwise a NAT would forget the flow, and drop later NOTIFYs.
-    fn keep_flow_of_subscription(
-        &mut self,
-        notify: &Message,
-        to: &Flow,
-        now: Instant,
-    ) -> Result<(), ProxyRefusal> {
-        let Some(flow) = udp_flow(to).filter(|_| self.keeps_flows()) else { return Ok(()) };
-        // The balancer has no path for a phone that has not sent here. The datagram would leave from another address, which the phone's NAT
-        // drops, and its entry in the connection tracking would change the phone's port when the balancer later chooses this dispatcher.
-        if self.settings.behind_balancer && !self.kept_flows.has(flow) {
-            return Err(ProxyRefusal::FlowFailed);
-        }
+    fn keep_flow_of_subscription(&mut self, notify: &Message, to: &Flow, now: Instant) {
+        let Some(flow) = udp_flow(to).filter(|_| self.keeps_flows()) else { return };
         if let Some(expires) = notify.subscription_state().ok().flatten().and_then(|state| state.expires) {
             self.kept_flows.used(flow, Duration::from_secs(expires.into()), now);
         }
-        Ok(())
+    }
+
+    /// A balancer has no path for a phone that has not sent here. The datagram would leave from another address, which the phone's NAT
+    /// drops, and its entry in the connection tracking would change the phone's port when the balancer later chooses this dispatcher.
+    pub(super) fn may_notify(&self, flow: UdpFlow) -> bool {
+        !self.settings.behind_balancer || !self.keeps_flows() || self.kept_flows.has(flow)
     }
 
     fn keeps_flows(&self) -> bool {
