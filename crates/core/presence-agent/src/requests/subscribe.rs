@@ -8,7 +8,7 @@ use presence::position::Position;
 use presence::repeat::RequestId;
 use proto::v1;
 use sip::header::Contacts;
-use sip::{CheckedHeaders, FlowToken, Message, Name, Scheme, Secret, uri};
+use sip::{CheckedHeaders, FlowToken, Message, Name, Scheme, Secret, Uri, uri};
 
 use crate::config::AgentConfig;
 use crate::environment::Environment;
@@ -56,6 +56,8 @@ pub(crate) struct SubscribeRequest {
     pub condition: Option<Condition>,
     /// The position of the present state, if the watcher has it.
     pub known_state: Option<Position>,
+    /// The quota has refused the request once; see [`crate::server::quota_wait`].
+    pub was_over_quota: bool,
     /// The dialog is one to a list, which a refresh need not repeat (RFC 5367 section 3.2).
     continues_list: bool,
     /// The NOTIFYs of a list have the form that linphone reads.
@@ -107,6 +109,12 @@ const MAX_ROUTE_SET: usize = 16 * 1024;
 const SUPPORTED: &[&str] = &["gruu", "eventlist", BODY_LISTS];
 
 impl SubscribeRequest {
+    /// Returns whether a dialog has a Contact at the same host. A restart may change the port of a phone, but rarely its address.
+    pub fn has_host_of(&self, dialog: &Dialog) -> bool {
+        let host = |target| Uri::parse(target).ok().map(|uri| uri.host);
+        host(&self.parties.remote_target) == host(dialog.remote_target())
+    }
+
     /// `known` is the dialog of the request if this node has it.
     pub fn parse(
         request: &Message,
@@ -195,6 +203,7 @@ impl SubscribeRequest {
             extensions,
             condition,
             known_state: None,
+            was_over_quota: false,
             continues_list,
             is_of_linphone,
             is_by_alias: false,

@@ -19,7 +19,7 @@ use crate::requests::publish::PublishRequest;
 use crate::requests::register::RegisterAction;
 use crate::requests::responses::{self, Refusal};
 use crate::requests::subscribe::{SubscribeKind, SubscribeRequest, supports_lists};
-use crate::server::{Server, bindings};
+use crate::server::{Server, bindings, quota_wait};
 use crate::shard::{CommandRefusal, Outcome, SubscriptionId, WatcherStatus};
 
 impl Server<'_> {
@@ -72,6 +72,7 @@ impl Server<'_> {
                 let idempotency_key = client.idempotency_key();
                 let mut command = subscribe.command(request, idempotency_key, cx.config.node);
                 if !command.in_dialog && command.max_subscriptions > 0 {
+                    command.max_subscriptions = quota_wait::quota_for(cx.shard, subscribe);
                     // The limit of an account counts its subscriptions in all groups. A split makes that count wrong, so the
                     // command records how many slots had moved, and `Shard::apply` refuses it after a further split.
                     command.moved_slots = Some(cx.shard.moved_count());

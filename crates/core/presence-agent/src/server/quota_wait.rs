@@ -1,5 +1,9 @@
 //! Lets a SUBSCRIBE wait that the quota of its account refuses, while the owners check whether a restart of the phone has left its earlier
 //! subscription behind (`notifier::leftovers`). Phones try a refused key again only after minutes, or never.
+//!
+//! A phone that repeats its own subscription gets only half of the quota at first, so that the check also happens while there is room.
+//! Otherwise the key would take the room that the leftover of another key has freed. That other key would then be refused, and would have
+//! no leftover to check.
 
 use std::time::Duration;
 
@@ -11,7 +15,7 @@ use crate::requests::client_request::ClientRequest;
 use crate::requests::intent::Intent;
 use crate::requests::responses::Refusal;
 use crate::requests::subscribe::SubscribeRequest;
-use crate::shard::{CommandRefusal, SubscriptionId};
+use crate::shard::{CommandRefusal, Shard, SubscriptionId};
 
 #[derive(Default)]
 pub(crate) struct QuotaWait(Vec<WaitingSubscribe>);
@@ -19,7 +23,6 @@ pub(crate) struct QuotaWait(Vec<WaitingSubscribe>);
 struct WaitingSubscribe {
     client: ClientRequest,
     subscribe: Box<SubscribeRequest>,
-    refusal: CommandRefusal,
     /// The subscriptions that are being checked.
     earlier: Vec<SubscriptionId>,
     until: Instant,
@@ -34,37 +37,60 @@ impl QuotaWait {
     }
 }
 
+/// Returns the quota for the command of a new subscription.
+pub(super) fn quota_for(shard: &Shard, subscribe: &SubscribeRequest) -> u32 {
+    let quota = subscribe.grant.max_subscriptions;
+    let mut earlier = earlier_of(shard, subscribe).into_iter().filter_map(|id| shard.subscription(id));
+    let is_of_same_phone = earlier.any(|earlier| subscribe.has_host_of(&earlier.dialog));
+    if is_of_same_phone && !subscribe.was_over_quota { quota.div_ceil(2) } else { quota }
+}
+
+fn earlier_of(shard: &Shard, subscribe: &SubscribeRequest) -> Vec<SubscriptionId> {
+    shard.subscriptions_like(&subscribe.watcher, &subscribe.presentity, subscribe.package.name)
+}
+
 impl Server<'_> {
-    /// Refuses a SUBSCRIBE at the quota; at once unless it is a duplicate.
+    /// Refuses a SUBSCRIBE at the quota. A duplicate gets a second try.
     pub(super) fn refuse_at_quota(
         &mut self,
         cx: &mut Context<'_>,
         client: ClientRequest,
-        subscribe: Box<SubscribeRequest>,
+        mut subscribe: Box<SubscribeRequest>,
         refusal: CommandRefusal,
     ) {
-        let earlier =
-            cx.shard.subscriptions_like(&subscribe.watcher, &subscribe.presentity, subscribe.package.name);
-        if earlier.is_empty() || self.quota_wait.0.len() >= cx.config.limits.pending {
+        let earlier = earlier_of(cx.shard, &subscribe);
+        let had_whole_quota = refusal == CommandRefusal::QuotaUsedUp(subscribe.grant.max_subscriptions);
+        if subscribe.was_over_quota || had_whole_quota && earlier.is_empty() {
             return self.responder.refuse(cx, client, &Refusal::Command(refusal));
         }
+        subscribe.was_over_quota = true;
+        if earlier.is_empty() || self.quota_wait.0.len() >= cx.config.limits.pending {
+            return self.propose_again(cx, client, subscribe);
+        }
         let until = cx.now.monotonic + MAX_WAIT;
-        self.quota_wait.0.push(WaitingSubscribe { client, subscribe, refusal, earlier, until });
+        self.quota_wait.0.push(WaitingSubscribe { client, subscribe, earlier, until });
     }
 
-    /// Proposes the SUBSCRIBEs again for which a subscription has ended, and refuses those that have waited in vain.
+    /// Proposes the SUBSCRIBEs again for which a subscription has ended, or whose wait is over.
     pub fn end_quota_waits(&mut self, cx: &mut Context<'_>) {
         for waiting in std::mem::take(&mut self.quota_wait.0) {
             let has_ended =
                 |id: &SubscriptionId| cx.shard.subscription(*id).is_none_or(|earlier| !earlier.is_live());
-            if waiting.earlier.iter().any(has_ended) {
-                let account = waiting.subscribe.watcher.clone();
-                self.propose_request(cx, waiting.client, Intent::Subscribe(waiting.subscribe), &account);
-            } else if waiting.until <= cx.now.monotonic {
-                self.responder.refuse(cx, waiting.client, &Refusal::Command(waiting.refusal));
+            if waiting.earlier.iter().any(has_ended) || waiting.until <= cx.now.monotonic {
+                self.propose_again(cx, waiting.client, waiting.subscribe);
             } else {
                 self.quota_wait.0.push(waiting);
             }
         }
+    }
+
+    fn propose_again(
+        &mut self,
+        cx: &mut Context<'_>,
+        client: ClientRequest,
+        subscribe: Box<SubscribeRequest>,
+    ) {
+        let account = subscribe.watcher.clone();
+        self.propose_request(cx, client, Intent::Subscribe(subscribe), &account);
     }
 }

@@ -53,6 +53,10 @@ impl SubscriptionId {
         Some(SubscriptionId(slot << Self::HASH_BITS | hash))
     }
 
+    pub(crate) fn first_in(slot: Slot) -> SubscriptionId {
+        SubscriptionId(u64::from(slot.number()) << Self::HASH_BITS)
+    }
+
     pub fn slot(self) -> Slot {
         const { assert!(Slot::COUNT as u64 == 1 << (u64::BITS - Self::HASH_BITS)) };
         Slot::new((self.0 >> Self::HASH_BITS) as u16).expect("the ten bits above the hash are a slot number")

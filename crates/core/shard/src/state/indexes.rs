@@ -132,8 +132,10 @@ impl Indexes {
         self.vouched.0.keys()
     }
 
-    pub fn live_of(&self, watcher: &str) -> impl Iterator<Item = SubscriptionId> {
-        self.watchers.of(watcher)
+    pub fn live_in_slot(&self, watcher: &str, slot: Slot) -> impl Iterator<Item = SubscriptionId> {
+        let account = account_hash(watcher);
+        let entries = self.watchers.0.iter_from((account, SubscriptionId::first_in(slot)));
+        entries.take_while(move |(hash, id)| (*hash, id.slot()) == (account, slot)).map(|(_, id)| *id)
     }
 
     pub fn waiting_of(&self, watcher: &str) -> impl Iterator<Item = SubscriptionId> {

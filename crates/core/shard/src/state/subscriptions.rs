@@ -114,8 +114,7 @@ impl Shard {
                     == (watcher, presentity.as_str(), event)
             })
         };
-        let slot = Slot::of(presentity);
-        let in_slot = self.indexes.live_of(watcher).filter(|other| other.slot() == slot);
+        let in_slot = self.indexes.live_in_slot(watcher, Slot::of(presentity));
         in_slot.filter(is_like).take(Bindings::MAX).collect()
     }
 
