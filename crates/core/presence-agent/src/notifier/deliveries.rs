@@ -484,6 +484,13 @@ impl Deliveries {
         slow
     }
 
+    /// Does the same for the flow of an answered NOTIFY.
+    pub fn open_answered(&mut self, flow: FlowId) -> Vec<SubscriptionId> {
+        let Repeats { slow, failed } = self.closed.open_answered(flow);
+        failed.into_iter().for_each(|id| self.retry(id));
+        slow
+    }
+
     /// Does the same for one failed subscription of each flow, after a sign of life. The flows stay closed.
     pub fn try_early(&mut self, flows: RangeInclusive<FlowId>) -> Vec<SubscriptionId> {
         let Repeats { slow, failed } = self.closed.try_early(flows);

@@ -29,7 +29,12 @@ impl Notifier {
         let flows = FlowId::concerned_by(token, sign);
         if let FlowSign::Authenticated(_) = sign {
             for id in self.deliveries.open(flows) {
-                self.retransmit(id);
+                // A NOTIFY over a connection has no retransmission. It may wait for the timer of a proxy, or be lost behind the proxy.
+                if token.transport.reliable() {
+                    self.replace_notify(cx, id);
+                } else {
+                    self.retransmit(id);
+                }
             }
             // Other accounts of the phone may have subscriptions too.
             return self.handle_sign(cx, dispatcher, token, FlowSign::Heard);
@@ -97,7 +102,7 @@ impl Notifier {
 
     /// Opens the flow of a NOTIFY that its phone has answered.
     pub(super) fn open_flow(&mut self, flow: FlowId) {
-        for id in self.deliveries.open(flow..=flow) {
+        for id in self.deliveries.open_answered(flow) {
             self.retransmit(id);
         }
     }
@@ -120,6 +125,11 @@ impl Notifier {
             "Only small messages reach the phone, so the list travels in smaller parts"
         );
         self.lower_size(cx, id);
+        self.replace_notify(cx, id);
+    }
+
+    /// Gives up the NOTIFY in flight, and sends a new one at once.
+    fn replace_notify(&mut self, cx: &mut Context<'_>, id: SubscriptionId) {
         self.abandon(id);
         self.retry_later(cx, id, None);
         self.wake(cx, id);

@@ -130,6 +130,18 @@ impl ClosedFlows {
         repeats
     }
 
+    /// Opens the flow of an answered NOTIFY. Slow NOTIFYs over a connection keep it closed: they have no retransmission, and the next sign
+    /// of the phone, or the end of their connection, must still find them.
+    pub fn open_answered(&mut self, flow: FlowId) -> Repeats {
+        match self.flows.get_mut(&flow) {
+            Some(closed) if flow.connection != 0 && !closed.slow.is_empty() => {
+                closed.unreached_at = None;
+                Repeats { slow: Vec::new(), failed: Vec::from_iter(std::mem::take(&mut closed.failed)) }
+            }
+            _ => self.open(flow..=flow),
+        }
+    }
+
     pub fn may_try_early(&self, flows: RangeInclusive<FlowId>) -> bool {
         self.flows.range(flows).any(|(_, closed)| !closed.was_tried_early)
     }
