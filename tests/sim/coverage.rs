@@ -168,6 +168,17 @@ seen! {
         VouchEnded => "subscriptions that ended with their vouch",
         SourceForged => "SUBSCRIBEs with a forged source and the nonce of a neighbour",
     }
+    Site => {
+        OpenedByKeepAlive => "ways that a keep-alive opened",
+        OpenedByRegister => "ways that a REGISTER opened",
+        SiteProbed => "probes that a phone of the site answered",
+        KeepAliveForged => "keep-alives with a forged source",
+        KeyAfterReboot => "keys granted at the quota after a reboot",
+        FragmentsDropped => "datagrams dropped for their size",
+        BufferOverrun => "connections that a proxy closed for a large message",
+        ConnectionBusy => "NOTIFYs refused for the queue of a connection",
+        SiteQuiet => "sites that only sent keep-alives at the end",
+    }
     Lamps => {
         PbxRepeatedCSeq => "NOTIFYs with a repeated CSeq after a restart of the PBX",
         PbxForgot => "restarts of the PBX without its dialogs",
@@ -264,13 +275,16 @@ pub fn print(seen: &BTreeMap<Workload, Coverage>) {
 pub fn missing(seen: &BTreeMap<Workload, Coverage>) -> Vec<(Workload, &'static str)> {
     let mut missing = Vec::new();
     for workload in Workload::ALL {
-        for (row, is_required) in required_of(workload).into_iter().enumerate() {
-            if is_required && seen.get(&workload).is_none_or(|coverage| coverage.0[row] == 0) {
-                missing.push((workload, NAMES[row]));
-            }
-        }
+        let coverage = seen.get(&workload).cloned().unwrap_or_default();
+        missing.extend(missing_of(workload, &coverage).into_iter().map(|name| (workload, name)));
     }
     missing
+}
+
+/// Does the same for one workload.
+pub fn missing_of(workload: Workload, coverage: &Coverage) -> Vec<&'static str> {
+    let is_required = required_of(workload);
+    (0..NAMES.len()).filter(|row| is_required[*row] && coverage.0[*row] == 0).map(|row| NAMES[row]).collect()
 }
 
 /// Returns the frequent situations that none of their workloads has reached.
@@ -279,5 +293,6 @@ pub fn missing_frequent(seen: &BTreeMap<Workload, Coverage>) -> Vec<&'static str
     let is_reached = |row: usize| {
         seen.iter().any(|(workload, coverage)| required_of(*workload)[row] && coverage.0[row] > 0)
     };
-    (0..NAMES.len()).filter(|row| !is_rare(*row) && !is_reached(*row)).map(|row| NAMES[row]).collect()
+    let drawn = (0..NAMES.len()).filter(|row| !required_of(Site)[*row]);
+    drawn.filter(|row| !is_rare(*row) && !is_reached(*row)).map(|row| NAMES[row]).collect()
 }

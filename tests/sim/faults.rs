@@ -54,6 +54,9 @@ impl World {
         if let Some(case) = self.options.half_alive {
             return self.plan_half_alive(case);
         }
+        if let Some(case) = self.options.flow_case {
+            return self.plan_flow_fault(case);
+        }
         if self.options.misses_split {
             return self.plan_missed_split();
         }

@@ -1,8 +1,9 @@
 //! A deterministic simulation of the service, in one thread and without sockets.
 //!
 //! The seed determines the whole run. It chooses a [`shape`]: a cluster, and one of the [`workloads`]. The [`service`] runs the
-//! product's pure crates in models of their shells, over one [`network`]. [`faults`], [`returns`] and [`half_alive`] disturb both, and [`invariants`] judge
-//! what is stored and sent. [`coverage`] and [`mutants`] show that the runs reach the faults, and that the invariants can fail.
+//! product's pure crates in models of their shells, over one [`network`]. [`faults`], [`returns`], [`half_alive`] and [`flow_faults`]
+//! disturb both, and [`invariants`] judge what is stored and sent. [`coverage`] and [`mutants`] show that the runs reach the faults,
+//! and that the invariants can fail.
 //!
 //! | variable | effect |
 //! |---|---|
@@ -10,9 +11,11 @@
 //! | `SIM_TRACE=1` | prints the events |
 //! | `SIM_SEEDS=n`, `SIM_FROM=m` | runs n seeds from seed m; `scripts/sim.sh` runs large numbers |
 //! | `SIM_SHAPE='Lamps,is_placed: true'` | skips a seed unless its printed shape contains each of these texts |
+//! | `SIM_CASE=Reboot` | runs only the cases of [`flow_faults`] with this text |
 
 mod coverage;
 mod faults;
+mod flow_faults;
 mod half_alive;
 mod invariants;
 mod mutants;
@@ -31,10 +34,12 @@ use std::sync::Mutex;
 use std::time::Instant;
 
 use coverage::Coverage;
+use flow_faults::{FlowCase, FlowFault};
 use half_alive::HalfAliveCase;
 use shape::{Shape, Workload};
 use workloads::customer::CustomerSituation;
 use workloads::renumbering::DeskSituation;
+use workloads::site::phone::Access;
 use world::{Options, Run};
 
 /// A run makes so many small allocations that the allocator determines its speed.
@@ -141,6 +146,32 @@ fn every_seed_keeps_the_deadlines_beside_a_part_that_is_half_alive() {
 }
 
 #[test]
+fn every_seed_has_right_lamps_as_soon_as_the_way_to_a_site_is_open() {
+    let cases = FlowCase::all();
+    let is_chosen = variable("SIM_SEED").or(variable("SIM_SEEDS")).is_some();
+    let mut seeds: Vec<_> = if is_chosen {
+        seeds("").into_iter().step_by(SAMPLED).collect()
+    } else {
+        (0..).step_by(SAMPLED).take(cases.len()).collect()
+    };
+    let case = |seed: u64| cases[seed as usize / SAMPLED % cases.len()];
+    let wanted = std::env::var("SIM_CASE").unwrap_or_default();
+    seeds.retain(|seed| format!("{:?}", case(*seed)).contains(&wanted));
+
+    let runs = run_each(&seeds, |seed| Options { flow_case: Some(case(seed)), ..Options::default() });
+
+    let broken: Vec<_> = runs.keys().filter(|seed| runs[seed].violation.is_some()).collect();
+    assert!(broken.is_empty(), "seeds {broken:?} violate an invariant");
+    let mut seen = Coverage::default();
+    runs.values().for_each(|run| seen.add(&run.seen));
+    let missing = coverage::missing_of(Workload::Site, &seen);
+    assert!(
+        missing.is_empty() || runs.len() < cases.len() || !wanted.is_empty(),
+        "no seed covered: {missing:?}"
+    );
+}
+
+#[test]
 fn every_seed_keeps_the_invariants_while_limits_are_reached() {
     let mut seeds = seeds(&std::env::var("SIM_SHAPE").unwrap_or_default());
     seeds.retain(|seed| Shape::of(*seed).workload == Workload::Presence);
@@ -150,6 +181,24 @@ fn every_seed_keeps_the_invariants_while_limits_are_reached() {
 
     let broken: Vec<_> = runs.keys().filter(|seed| runs[seed].violation.is_some()).collect();
     assert!(broken.is_empty(), "seeds {broken:?} violate an invariant");
+}
+
+/// In this seed a proxy delivers some of a phone's slow NOTIFYs just before the phone registers, and the others only after 2 s.
+#[test]
+fn a_register_brings_the_notifies_that_wait_behind_a_proxy() {
+    assert_right_lamps(2120, FlowFault::LineDown, Access::Proxy);
+}
+
+/// In this seed a key could take the room that the leftover of another key has freed.
+#[test]
+fn a_phone_that_subscribes_key_by_key_after_a_reboot_gets_all_keys_at_its_quota() {
+    assert_right_lamps(200, FlowFault::Reboot, Access::Udp);
+}
+
+/// In this seed the first change after the restart follows the phone's keep-alive.
+#[test]
+fn a_dispatcher_that_has_restarted_behind_a_balancer_notifies_a_phone_that_has_sent_to_it() {
+    assert_right_lamps(580, FlowFault::DispatcherRestart, Access::Udp);
 }
 
 /// In this seed a blocked watcher returns to the manager that has missed the split.
@@ -195,6 +244,12 @@ fn the_same_seed_gives_the_same_run() {
     }
 }
 
+fn assert_right_lamps(seed: u64, fault: FlowFault, access: Access) {
+    let run = world::run(seed, Options { flow_case: Some(FlowCase { fault, access }), ..Options::default() });
+
+    assert_eq!(run.violation.map(|violation| violation.to_string()), None);
+}
+
 fn run_on_all_cores(seeds: &[u64], options: Options) -> BTreeMap<u64, Run> {
     run_each(seeds, |_| options)
 }
@@ -210,8 +265,11 @@ fn run_each(seeds: &[u64], options_of: impl Fn(u64) -> Options + Sync) -> BTreeM
             let options = options_of(seed);
             let run = world::run(seed, options);
             if let Some(violation) = &run.violation {
-                let setting =
-                    options.half_alive.map_or(format!("{:?}", Shape::of(seed)), |case| format!("{case:?}"));
+                let setting = match (options.half_alive, options.flow_case) {
+                    (Some(case), _) => format!("{case:?}"),
+                    (_, Some(case)) => format!("{case:?}"),
+                    _ => format!("{:?}", Shape::of(seed)),
+                };
                 println!("seed {seed} {violation}\n  {setting}");
             }
             runs.lock().expect(UNPOISONED).insert(seed, run);

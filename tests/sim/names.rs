@@ -110,6 +110,10 @@ pub fn person(number: usize) -> PresentityKey {
     PresentityKey::restored(&format!("person-{number}@{DOMAIN}"))
 }
 
+pub fn colleague(number: usize) -> PresentityKey {
+    PresentityKey::restored(&format!("{}@{DOMAIN}", 200 + number))
+}
+
 pub fn secret() -> Secret {
     Secret::new(SECRET)
 }

@@ -19,6 +19,7 @@ pub struct Network {
     pub slow_syncs: [u64; MAX_NODES],
     /// What each manager knows from its probes.
     pub speeds: [Speeds; MAX_NODES],
+    pub slow_connection: Option<SlowConnection>,
     /// By sending and receiving host.
     links: [[Link; HOSTS]; HOSTS],
     /// The dispatcher of each open connection of a phone.
@@ -82,6 +83,17 @@ pub enum LinkFault {
     MaxSize(usize),
 }
 
+/// A connection of phones whose messages wait in the queue of their dispatcher.
+pub struct SlowConnection {
+    number: u64,
+    bytes_per_ms: u64,
+    /// When the last queued message is written.
+    drained_at: u64,
+}
+
+/// A dispatcher closes a connection with more queued bytes. Its real limit is larger, and so are real bursts.
+const CONNECTION_QUEUE: u64 = 16_384;
+
 /// One direction between two hosts.
 #[derive(Default)]
 struct Link {
@@ -125,6 +137,7 @@ impl Network {
             seen: Coverage::default(),
             slow_syncs: Default::default(),
             speeds: Default::default(),
+            slow_connection: None,
             links: Default::default(),
             connections: BTreeMap::new(),
             last_connection: 0,
@@ -278,8 +291,36 @@ impl Network {
         self.connections.get(&connection) == Some(&dispatcher)
     }
 
+    /// Queues a message of a dispatcher, and returns when it leaves.
+    pub fn write(&mut self, flow: &Flow, size: usize, now: u64) -> u64 {
+        let Some(slow) = self.slow_connection.as_mut().filter(|slow| slow.number == flow.connection) else {
+            return now;
+        };
+        slow.drained_at = slow.drained_at.max(now) + size as u64 / slow.bytes_per_ms;
+        slow.drained_at
+    }
+
+    pub fn is_busy(&self, flow: &Flow, now: u64) -> bool {
+        self.queued(flow, now) > CONNECTION_QUEUE / 2
+    }
+
+    pub fn is_overrun(&self, flow: &Flow, now: u64) -> bool {
+        self.queued(flow, now) > CONNECTION_QUEUE
+    }
+
+    fn queued(&self, flow: &Flow, now: u64) -> u64 {
+        let slow = self.slow_connection.as_ref().filter(|slow| slow.number == flow.connection);
+        slow.map_or(0, |slow| slow.drained_at.saturating_sub(now) * slow.bytes_per_ms)
+    }
+
     fn link(&mut self, from: Host, to: Host) -> &mut Link {
         &mut self.links[from.index()][to.index()]
+    }
+}
+
+impl SlowConnection {
+    pub fn new(number: u64, bytes_per_ms: u64) -> SlowConnection {
+        SlowConnection { number, bytes_per_ms, drained_at: 0 }
     }
 }
 

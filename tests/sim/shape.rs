@@ -24,6 +24,8 @@ pub struct Shape {
     /// The workload may add a fault that outlasts a time-out, which the drawn faults rarely do.
     pub has_long_fault: bool,
     pub returns: Option<Return>,
+    /// A balancer chooses the dispatcher of each phone on UDP.
+    pub has_balancer: bool,
 }
 
 /// How a part returns after its failure; see [`crate::returns`].
@@ -56,9 +58,12 @@ pub enum Workload {
     Lamps,
     Directory,
     Vouching,
+    /// No seed draws it; see [`crate::flow_faults`].
+    Site,
 }
 
 impl Workload {
+    /// The workloads that seeds draw.
     pub const ALL: [Workload; 5] =
         [Workload::Presence, Workload::Features, Workload::Lamps, Workload::Directory, Workload::Vouching];
 }
@@ -95,6 +100,7 @@ impl Shape {
             },
             has_long_fault: rng.percent(15),
             returns: None,
+            has_balancer: false,
         };
         if shape.has_faults { shape.with_return(&mut rng) } else { shape }
     }
@@ -118,6 +124,7 @@ impl Shape {
             stress: None,
             has_long_fault: false,
             returns: None,
+            has_balancer: false,
         }
     }
 

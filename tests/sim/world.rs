@@ -8,6 +8,7 @@ use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use crate::coverage::Coverage;
+use crate::flow_faults::FlowCase;
 use crate::half_alive::{HalfAlive, HalfAliveCase};
 use crate::invariants::{Invariants, Rule, Violation};
 use crate::names::DISPATCHERS;
@@ -28,6 +29,7 @@ use crate::workloads::leavers::Leavers;
 use crate::workloads::phones::Phones;
 use crate::workloads::presence::Presence;
 use crate::workloads::renumbering::{DeskCounts, Desks};
+use crate::workloads::site::Site;
 use crate::workloads::vouching::Office;
 
 /// When users act and when faults occur, in ms. The last actions meet a cluster that has recovered.
@@ -62,6 +64,7 @@ pub struct World {
     pub desks: Desks,
     pub customer: Customer,
     pub office: Office,
+    pub site: Site,
 
     pub invariants: Invariants,
     pub seen: Coverage,
@@ -91,6 +94,8 @@ pub struct Options {
     pub is_overloaded: bool,
     /// Replaces the drawn faults.
     pub half_alive: Option<HalfAliveCase>,
+    /// Replaces the drawn faults and the workload.
+    pub flow_case: Option<FlowCase>,
     /// No part loses its duty for being half alive: a fault that the invariants must find.
     pub ignores_progress: bool,
     /// Replaces the drawn faults: a manager gets the new group of a split by a snapshot.
@@ -101,7 +106,7 @@ pub struct Options {
 impl Options {
     /// Returns whether the test chooses the faults, and the seed only their details.
     pub fn chooses_faults(&self) -> bool {
-        self.half_alive.is_some() || self.misses_split
+        self.half_alive.is_some() || self.flow_case.is_some() || self.misses_split
     }
 }
 
@@ -164,7 +169,10 @@ impl World {
     }
 
     fn new(seed: u64, options: Options) -> World {
-        let shape = if options.chooses_faults() { Shape::of(seed).plain() } else { Shape::of(seed) };
+        let mut shape = if options.chooses_faults() { Shape::of(seed).plain() } else { Shape::of(seed) };
+        if let Some(case) = options.flow_case {
+            shape = Shape { workload: Workload::Site, has_balancer: case.has_balancer(), ..shape };
+        }
         let mut rng = Rng::new(seed);
         let topology = TopologyState::new(shape, &mut rng);
         World {
@@ -173,6 +181,7 @@ impl World {
             options,
             faults: match shape.workload {
                 _ if let Some(case) = options.half_alive => case.draw_time(&mut rng),
+                _ if let Some(case) = options.flow_case => case.draw_time(&mut rng),
                 _ if options.misses_split => FAULTS,
                 Workload::Presence if shape.returns.is_some() => ACTIONS.start..FAULTS.end,
                 Workload::Presence => ACTIONS.start..rng.between(FAULTS.start, FAULTS.end),
@@ -197,6 +206,7 @@ impl World {
             desks: Desks::default(),
             customer: Customer::default(),
             office: Office::default(),
+            site: Site::default(),
             invariants: Invariants::default(),
             seen: Coverage::default(),
             events: BTreeMap::new(),

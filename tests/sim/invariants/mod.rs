@@ -6,6 +6,7 @@ mod catalogue;
 mod deadlines;
 mod effects;
 mod final_state;
+mod flows;
 mod history;
 mod lamps;
 mod notifies;
@@ -28,6 +29,7 @@ use answers::Answers;
 use catalogue::CatalogueVersions;
 use deadlines::Deadlines;
 use effects::Effects;
+use flows::Flows;
 pub use history::History;
 use lamps::Lamps;
 use notifies::Notifies;
@@ -107,6 +109,16 @@ pub enum Rule {
     NothingUnwatched,
     /// Beside a half-alive part, a healthy majority serves the phones of a healthy dispatcher after 3 s, and then within 2 s.
     ServedInTime,
+    /// A lamp is right within 2 s after its change, or after the way to its phone has opened.
+    LampIsPrompt,
+    /// A phone gets and keeps all keys within its quota, also after a reboot.
+    KeysAreGranted,
+    /// A NOTIFY takes only a way over which its phone has sent. Any other sign of life causes at most one small probe.
+    OnlyProvenFlows,
+    /// The keep-alive of a healthy phone causes no log entry and no probe.
+    KeepAliveIsFree,
+    /// The queue of a slow connection stays below the size at which its dispatcher would close it.
+    ConnectionIsKept,
     /// A leader that is much slower is replaced within 15 s, and the leaders then stay.
     LeaderIsFit,
     /// Beside a half-alive part the verdict is not well while a phone has waited for 10 s, and reports no outage while all phones are served.
@@ -132,6 +144,7 @@ pub struct Invariants {
     people: People,
     verdicts: Verdicts,
     deadlines: Deadlines,
+    pub flows: Flows,
     /// The first violation.
     pub violation: Option<Violation>,
     /// The final state of the workload is inspected.

@@ -22,7 +22,7 @@ impl World {
         for offset in 0..entry.commands.len() {
             self.groups[group].committed.apply(entry, offset, self.now, &mut self.seen);
             match self.shape.workload {
-                Workload::Presence | Workload::Vouching => {}
+                Workload::Presence | Workload::Vouching | Workload::Site => {}
                 Workload::Directory => {
                     self.observe_people();
                     if self.options.has_customer {
@@ -49,6 +49,8 @@ impl World {
             let result = self.check_presence_entry(group, entry);
             self.report_check(result);
         }
+        let result = self.check_site_entry(entry);
+        self.report_check(result);
     }
 
     /// Compares a replica that has just applied an entry with the committed state.
@@ -81,7 +83,7 @@ impl World {
             self.report_check(result);
         } else if is_for_pbx(message) {
             self.check_sent_to_pbx(place, message, has_lease);
-        } else {
+        } else if self.shape.workload != Workload::Site {
             self.check_sent_to_user(place, message, has_lease);
         }
     }

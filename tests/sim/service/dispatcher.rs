@@ -11,7 +11,9 @@ use presence_agent::LinkId;
 use proxy::local_addresses::{Flow, ListenerProtocol, LocalAddresses};
 use proxy::managers::{ManagerId, Placement, Pong};
 use proxy::upstream::servers::{Server, ServerList, Service};
-use proxy::{AddedUpstream, Path, Proxy, ProxyEvent, ProxySettings, ProxyTimings, ServerAddress, Unsent};
+use proxy::{
+    AddedUpstream, Path, Proxy, ProxyEvent, ProxySettings, ProxyTimings, Queue, ServerAddress, Unsent,
+};
 use router::SipRoute;
 use sip::remote::RemoteServer;
 use sip::{Instant, Message, RequestWriter, Transport};
@@ -41,6 +43,7 @@ pub struct Dispatcher {
 /// Collects what the proxy sends during one call.
 struct Sockets<'a> {
     dispatcher: usize,
+    now: u64,
     links: &'a [Option<LinkId>],
     network: &'a Network,
     seen: &'a mut Coverage,
@@ -303,8 +306,14 @@ impl World {
             return;
         }
         let Dispatcher { proxy, links, .. } = &mut self.dispatchers[dispatcher];
-        let mut sockets =
-            Sockets { dispatcher, links, network: &self.network, seen: &mut self.seen, sent: Vec::new() };
+        let mut sockets = Sockets {
+            dispatcher,
+            now: self.now,
+            links,
+            network: &self.network,
+            seen: &mut self.seen,
+            sent: Vec::new(),
+        };
         call(proxy, Instant(self.now), &mut sockets);
         for (receiver, bytes) in sockets.sent {
             self.dispatcher_sends(dispatcher, receiver, parse(bytes));
@@ -344,6 +353,9 @@ impl World {
                     handled.expect("a proxy refuses no envelope");
                 });
             }),
+            Receiver::Phone(flow) if self.shape.workload == Workload::Site => {
+                self.send_to_site(dispatcher, flow, message)
+            }
             Receiver::Phone(flow) => {
                 self.check_refusal(&message);
                 if !self.network.is_open(&flow, dispatcher) || !self.dispatchers[dispatcher].has_address() {
@@ -374,6 +386,10 @@ impl proxy::Network for Sockets<'_> {
 
     fn is_open(&self, connection: u64) -> bool {
         self.network.has_connection(connection, self.dispatcher)
+    }
+
+    fn is_busy(&self, connection: &Flow) -> bool {
+        self.network.is_busy(connection, self.now)
     }
 
     fn request_phone_over_tcp(&mut self, _: SocketAddr, _: Bytes) -> Result<(), Unsent> {
@@ -425,6 +441,7 @@ impl proxy::Network for Sockets<'_> {
             ProxyEvent::Retried => self.seen.count(Seen::RequestTriedElsewhere),
             // The proxy reports this event only for a request that all managers have refused.
             ProxyEvent::Responded { status: 503, .. } => self.seen.count(Seen::RequestRefusedByAll),
+            ProxyEvent::Full { queue: Queue::Notifies, .. } => self.seen.count(Seen::ConnectionBusy),
             _ => {}
         }
     }
@@ -444,7 +461,8 @@ fn settings(shape: Shape) -> ProxySettings {
         direct_calls: Some(true),
         feature_code: names::FEATURE_CODE.into(),
         trusted_peers: vec![names::TRUSTED.ip().into()],
-        keep_alive: Duration::ZERO,
+        keep_alive: if shape.has_balancer { 25 * second } else { Duration::ZERO },
+        behind_balancer: shape.has_balancer,
         limits: proxy::ProxyLimits {
             window: 1_000,
             window_bytes: 1 << 20,

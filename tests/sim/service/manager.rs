@@ -229,6 +229,7 @@ impl World {
         self.change_topology();
         self.record_failures();
         self.check_deadlines();
+        self.check_site_lamps();
         for node in 0..self.managers.len() {
             if !self.network.runs(node) {
                 continue;

@@ -19,6 +19,7 @@ use sip::Instant;
 
 use super::log::{Chunks, Entry, Snapshot, Step};
 use crate::coverage::Seen;
+use crate::flow_faults::FEW_TRANSACTIONS;
 use crate::invariants::Rule;
 use crate::names::{self, DISPATCHERS, group_id, node_id, parse};
 use crate::shape::Workload;
@@ -192,6 +193,9 @@ impl World {
                 AgentSettings { subscribe: short, publish: short, register: short, ..config.settings };
             config.limits = AgentLimits { history_seconds: 1, ..config.limits };
         }
+        if self.has_dead_site() {
+            config.limits.client_transactions = FEW_TRANSACTIONS;
+        }
         let now = self.clocks(place);
         let mut agent = Agent::new(config, now);
         agent.handle_dispatchers(manager.dispatchers.clone(), now);
@@ -333,7 +337,10 @@ impl World {
             }
             AgentOutput::Reply { ticket, reply } => self.handle_reply(node, ticket, reply),
             AgentOutput::Job(output)
-                if !matches!(self.shape.workload, Workload::Presence | Workload::Vouching) =>
+                if !matches!(
+                    self.shape.workload,
+                    Workload::Presence | Workload::Vouching | Workload::Site
+                ) =>
             {
                 self.perform_job(place, output, has_lease)
             }
@@ -346,6 +353,7 @@ impl World {
             AgentOutput::Metric(MetricEvent::Rejected) => self.seen.count(Seen::Rejected),
             AgentOutput::Metric(MetricEvent::AskedAgain) => self.seen.count(Seen::AskedAgain),
             AgentOutput::Metric(MetricEvent::Full(Bound::Memory)) if self.options.is_overloaded => {}
+            AgentOutput::Metric(MetricEvent::Full(Bound::ClientTransactions)) if self.has_dead_site() => {}
             AgentOutput::Metric(MetricEvent::Full(bound)) => {
                 self.violated(Rule::BelowLimits, format!("{place:?} reaches {bound:?}"));
             }

@@ -9,6 +9,7 @@ mod people;
 pub mod phones;
 pub mod presence;
 pub mod renumbering;
+pub mod site;
 mod transactions;
 pub mod vouching;
 
@@ -24,6 +25,7 @@ impl World {
             Workload::Presence => self.plan_presence(),
             Workload::Directory => self.plan_directory(),
             Workload::Vouching => self.plan_vouching(),
+            Workload::Site => self.plan_site(),
             Workload::Features => {
                 self.plan_phones();
                 self.plan_leavers();

@@ -79,6 +79,13 @@ pub struct Shown {
     pub lamps: BTreeMap<Address, Lamp>,
 }
 
+/// The attributes of the RLMI document in the body of a list.
+#[derive(Clone, Copy)]
+pub struct ListHeader {
+    pub version: Option<u32>,
+    pub is_full: bool,
+}
+
 impl Dialog {
     /// Returns `None` before the 2xx and the first NOTIFY.
     pub fn shown(&self) -> Option<&Shown> {
@@ -303,16 +310,13 @@ impl World {
 }
 
 impl Shown {
-    /// Applies the body of a list. Returns whether its version follows the last one; a full state may skip versions.
+    /// Applies the body of a list. Returns whether its version follows the last one.
     fn apply_list(&mut self, body: &str) -> bool {
-        let (_, meta) = body.split_once("<list").expect("the body has an RLMI document");
-        let meta = meta.split("</list>").next().unwrap_or_default();
-        let version = attribute(meta, "version").and_then(|version| version.parse::<u32>().ok());
-        let is_full = attribute(meta, "fullState") == Some("true");
-        if is_full {
+        let header = ListHeader::of(body);
+        if header.is_full {
             (self.markers, self.lamps) = Default::default();
         }
-        for resource in meta.split("<resource").skip(1) {
+        for resource in rlmi_document(body).split("<resource").skip(1) {
             let Some(address) = attribute(resource, "uri").and_then(Address::parse) else { continue };
             let part = attribute(resource, "cid").and_then(|id| body.split_once(&format!("<{id}>")));
             let document = part.and_then(|(_, rest)| rest.split("\r\n--").next()).unwrap_or_default();
@@ -320,8 +324,26 @@ impl Shown {
             self.lamps.remove(&address);
             self.lamps.extend(Lamp::of(document).map(|lamp| (address, lamp)));
         }
-        let last = std::mem::replace(&mut self.version, version);
-        if is_full { version > last } else { last.is_some_and(|last| version == Some(last + 1)) }
+        header.follows(std::mem::replace(&mut self.version, header.version))
+    }
+}
+
+impl ListHeader {
+    pub fn of(body: &str) -> ListHeader {
+        let document = rlmi_document(body);
+        ListHeader {
+            version: attribute(document, "version").and_then(|version| version.parse().ok()),
+            is_full: attribute(document, "fullState") == Some("true"),
+        }
+    }
+
+    /// Returns whether the version follows the last one; a full state may skip versions.
+    pub fn follows(self, last: Option<u32>) -> bool {
+        if self.is_full {
+            self.version > last
+        } else {
+            last.is_some_and(|last| self.version == Some(last + 1))
+        }
     }
 }
 
@@ -346,6 +368,11 @@ pub fn is_of_list(notify: &Message) -> bool {
 pub fn user_of_phone(request: &Message) -> User {
     let user = request.request_uri().strip_prefix("sip:").and_then(|uri| uri.split('@').next()?.parse().ok());
     user.expect("a request goes to the Contact of a phone")
+}
+
+fn rlmi_document(body: &str) -> &str {
+    let (_, rest) = body.split_once("<list").expect("the body has an RLMI document");
+    rest.split("</list>").next().unwrap_or_default()
 }
 
 fn attribute<'a>(element: &'a str, name: &str) -> Option<&'a str> {

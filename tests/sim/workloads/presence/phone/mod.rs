@@ -15,8 +15,7 @@ use proxy::local_addresses::Flow;
 use sip::{Message, MessageLimits, Method, Name, ResponseWriter, Transport};
 
 pub use dialog::{Dialog, ReceivedNotify};
-use draft::Author;
-pub use draft::{Draft, Purpose};
+pub use draft::{Author, Call, Draft, Purpose};
 pub use script::{Answer, Script};
 
 use crate::coverage::{Coverage, Seen};

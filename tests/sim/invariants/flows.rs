@@ -1,0 +1,139 @@
+//! A lamp is right within 2 s after its change, or after the way to its phone has opened. A way opens when the phone's REGISTER is
+//! accepted, or with the phone's next keep-alive from its registered address.
+//!
+//! When all ways are open all lamps change once more. Then the site only sends keep-alives, which must have no effect.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+
+use proxy::local_addresses::Flow;
+use sip::{Message, Method};
+
+use super::{Check, Rule};
+use crate::coverage::Seen;
+use crate::flow_faults::FlowFault;
+use crate::names;
+use crate::service::log::{self, Entry};
+use crate::workloads::site::phone::SitePhone;
+use crate::world::World;
+
+#[derive(Default)]
+pub struct Flows {
+    /// The time in ms that the line of the site needs for one NOTIFY to each key.
+    pub transfer_time: u64,
+    /// The dispatchers and the addresses from which phones have sent to them. Forged datagrams do not count.
+    senders: BTreeSet<(usize, SocketAddr)>,
+    /// The same for each sign of life or large NOTIFY since the last probe.
+    may_probe: BTreeSet<(usize, SocketAddr)>,
+    /// All lamps are right, and the phones only send keep-alives.
+    is_quiet: bool,
+}
+
+/// In ms.
+const RIGHT_WITHIN: u64 = 2_000;
+/// The owners record their deliveries within this time in ms.
+const RECORDED_WITHIN: u64 = 1_500;
+/// Longer than a keep-alive needs to cause a probe, and the answer to cause a command, in ms.
+const QUIET: u64 = 1_000;
+/// In bytes.
+const MAX_PROBE: usize = 400;
+/// A probe may follow a NOTIFY of more bytes, to tell lost fragments from a lost phone.
+const LARGE_NOTIFY: usize = 1_000;
+
+impl Flows {
+    pub fn record_sender(&mut self, dispatcher: usize, flow: &Flow) {
+        self.senders.insert((dispatcher, flow.remote));
+        self.allow_probe(dispatcher, flow);
+    }
+
+    pub fn allow_probe(&mut self, dispatcher: usize, flow: &Flow) {
+        self.may_probe.insert((dispatcher, flow.remote));
+    }
+
+    pub fn forget_senders_at(&mut self, dispatcher: usize) {
+        self.senders.retain(|(other, _)| *other != dispatcher);
+    }
+}
+
+impl World {
+    pub fn check_site_lamps(&mut self) {
+        let result = self.site.phones.iter().try_for_each(|phone| self.check_lamps_of(phone));
+        self.report_check(result);
+    }
+
+    /// Checks a message at the moment at which a dispatcher sends it.
+    pub fn check_sent_to_site(&mut self, dispatcher: usize, flow: &Flow, message: &Message) -> Check {
+        if !message.is_request() {
+            return Ok(());
+        }
+        let flows = &mut self.invariants.flows;
+        let way = (dispatcher, flow.remote);
+        let size = message.bytes().len();
+        let detail = || format!("{size} bytes to {way:?}: {}", names::summary(message));
+        if message.method() != Method::Options {
+            if !flows.senders.contains(&way) {
+                return Rule::OnlyProvenFlows.broken("a NOTIFY takes a way that no phone has used", detail());
+            }
+            if size > LARGE_NOTIFY {
+                flows.allow_probe(dispatcher, flow);
+            }
+            return Ok(());
+        }
+        if flows.is_quiet || self.site.is_healthy(flow) {
+            return Rule::KeepAliveIsFree.broken("a healthy phone is probed", detail());
+        }
+        if !flows.may_probe.remove(&way) || size > MAX_PROBE {
+            return Rule::OnlyProvenFlows.broken("a probe is large or has no cause", detail());
+        }
+        Ok(())
+    }
+
+    pub(super) fn check_site_entry(&self, entry: &Entry) -> Check {
+        if self.invariants.flows.is_quiet {
+            let command = log::read(&entry.commands[0].command);
+            return Rule::KeepAliveIsFree.broken("a quiet site causes a log entry", format!("{command:?}"));
+        }
+        Ok(())
+    }
+
+    /// Waits until the lamps of all phones had to be right, and then continues with the end of the run.
+    pub fn await_open_ways(&mut self) {
+        let within = RIGHT_WITHIN + self.invariants.flows.transfer_time;
+        let is_due = |phone: &SitePhone| phone.open_since.is_some_and(|since| since + within < self.now);
+        if self.now <= self.faults.end + within || !self.site.phones.iter().all(is_due) {
+            assert!(self.now < self.faults.end + 60_000, "each phone registers or sends a keep-alive");
+            return self.after(200, World::await_open_ways);
+        }
+        self.check_site_lamps();
+        self.change_all_lamps();
+        self.after(within + RECORDED_WITHIN, World::begin_quiet);
+    }
+
+    fn begin_quiet(&mut self) {
+        // A reboot leaves the subscriptions behind that the quota has room for, and their retries may cause log entries.
+        if self.flow_case().fault != FlowFault::Reboot {
+            self.seen.count(Seen::SiteQuiet);
+            self.invariants.flows.is_quiet = true;
+        }
+        (0..self.site.phones.len()).for_each(|number| self.keep_site_phone_alive(number));
+        self.after(QUIET, |world| world.invariants.is_settled = true);
+    }
+
+    fn check_lamps_of(&self, phone: &SitePhone) -> Check {
+        let transfer_time =
+            if self.site.is_healthy(&phone.flow) { 0 } else { self.invariants.flows.transfer_time };
+        let is_overdue = |since: u64| since + RIGHT_WITHIN + transfer_time < self.now;
+        let Some(open_since) = phone.open_since.filter(|since| is_overdue(*since)) else { return Ok(()) };
+        for (colleague, lamp) in phone.keys.iter().zip(&phone.lamps) {
+            let due = self.site.colleagues[*colleague].notes.iter().rfind(|(at, _)| is_overdue(*at));
+            if let Some((at, marker)) = due.filter(|(_, marker)| *lamp < Some(*marker)) {
+                let detail = format!(
+                    "{} is reachable since {open_since}, and shows {lamp:?} for {marker} of {at}",
+                    phone.user
+                );
+                return Rule::LampIsPrompt.broken("a lamp is outdated", detail);
+            }
+        }
+        Ok(())
+    }
+}
