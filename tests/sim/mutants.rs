@@ -4,10 +4,12 @@
 
 use presence_agent::mutants::{self, Mutant};
 
+use crate::flow_faults::{FlowCase, FlowFault};
 use crate::half_alive::{HalfAliveCase, HalfAliveFault, Role};
 use crate::invariants::Rule;
 use crate::service::status::StatusMutant;
 use crate::shape::{Return, Shape, Stress, Workload};
+use crate::workloads::site::phone::Access;
 use crate::world::{self, Options};
 
 /// The violation must appear within this number of runs with the wanted shape.
@@ -328,6 +330,30 @@ fn a_verdict_that_overlooks_a_half_alive_part_is_found() {
             0,
         );
     }
+}
+
+#[test]
+#[ignore = "long: .ci/full mutants"]
+fn a_lamp_that_waits_for_a_timer_after_its_line_has_returned_is_found() {
+    is_found_at_site(Mutant::SignsIgnored, FlowFault::LineDown, Rule::LampIsPrompt);
+}
+
+#[test]
+#[ignore = "long: .ci/full mutants"]
+fn a_notify_that_a_forged_keep_alive_moves_is_found() {
+    is_found_at_site(Mutant::KeepAliveMovesFlow, FlowFault::ForgedKeepAlives, Rule::OnlyProvenFlows);
+}
+
+#[test]
+#[ignore = "long: .ci/full mutants"]
+fn a_dead_site_that_delays_a_healthy_phone_is_found() {
+    is_found_at_site(Mutant::NoFlowWindow, FlowFault::DeadSite, Rule::LampIsPrompt);
+}
+
+fn is_found_at_site(mutant: Mutant, fault: FlowFault, rule: Rule) {
+    let flow_case = Some(FlowCase { fault, access: Access::Udp });
+
+    is_found_with(mutant, |_| true, Options { only: Some(rule), flow_case, ..Options::default() }, 0);
 }
 
 fn half_alive(fault: HalfAliveFault, role: Role, rule: Rule) -> Options {

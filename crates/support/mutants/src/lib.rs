@@ -73,6 +73,12 @@ pub enum Mutant {
     PbxSourceStays,
     /// An agent that begins with a snapshot does not authorise its subscriptions again.
     EarlierReportsIgnored,
+    /// No sign of life opens a flow, so its NOTIFYs wait for their timers.
+    SignsIgnored,
+    /// A keep-alive moves a flow to its dispatcher without a probe.
+    KeepAliveMovesFlow,
+    /// A phone may have any number of NOTIFYs in flight.
+    NoFlowWindow,
 }
 
 /// Whether this is the simulation's build. It divides long work into small steps, so that a few records take several steps.

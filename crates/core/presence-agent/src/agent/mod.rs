@@ -201,7 +201,7 @@ impl Agent {
         for (flow, sign) in &report.signs {
             self.notifier.handle_sign(cx, report.dispatcher, flow, *sign);
             // A balancer may have chosen another dispatcher for the phone. Only the answer to a probe proves that.
-            if *sign == FlowSign::Answered {
+            if *sign == FlowSign::Answered || broken(Mutant::KeepAliveMovesFlow) {
                 self.moved_phones.follow_flow(cx, flow, report.dispatcher);
             } else if cx.shard.subscriptions_elsewhere(flow, report.dispatcher).next().is_some() {
                 self.notifier.want_probe(report.dispatcher, *flow);

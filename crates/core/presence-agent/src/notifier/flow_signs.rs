@@ -9,6 +9,7 @@ use sip::control::{FlowReport, FlowSign};
 use super::flows::FlowId;
 use super::{Notifier, NotifyTarget};
 use crate::context::{AgentOutput, Context};
+use crate::mutants::{Mutant, broken};
 use crate::shard::{SubscriptionId, route_flow};
 use crate::subscription_log::log_subscription;
 use crate::values::next_hop::NextHop;
@@ -26,6 +27,9 @@ impl Notifier {
         token: &FlowToken,
         sign: FlowSign,
     ) {
+        if broken(Mutant::SignsIgnored) {
+            return;
+        }
         let flows = FlowId::concerned_by(token, sign);
         if let FlowSign::Authenticated(_) = sign {
             for id in self.deliveries.open(flows) {

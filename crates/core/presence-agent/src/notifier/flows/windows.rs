@@ -13,6 +13,7 @@ use std::time::Duration;
 use sip::Instant;
 
 use super::FlowId;
+use crate::mutants::{Mutant, broken};
 use crate::shard::SubscriptionId;
 
 #[derive(Debug, Default)]
@@ -155,7 +156,7 @@ impl Windows {
 
 impl Window {
     fn has_room(&self) -> bool {
-        self.in_flight < FIRST_WINDOW.saturating_add(self.answered)
+        self.in_flight < FIRST_WINDOW.saturating_add(self.answered) || broken(Mutant::NoFlowWindow)
     }
 }
 
