@@ -1,5 +1,6 @@
 //! The checks of every workload, and the points at which the service calls the checks of single workloads.
 
+use sip::control::FlowReport;
 use sip::{Message, Method};
 
 use super::notifies::Sender;
@@ -21,7 +22,7 @@ impl World {
         for offset in 0..entry.commands.len() {
             self.groups[group].committed.apply(entry, offset, self.now, &mut self.seen);
             match self.shape.workload {
-                Workload::Presence | Workload::Vouching => {}
+                Workload::Presence | Workload::Vouching | Workload::Site => {}
                 Workload::Directory => {
                     self.observe_people();
                     if self.options.has_customer {
@@ -48,6 +49,8 @@ impl World {
             let result = self.check_presence_entry(group, entry);
             self.report_check(result);
         }
+        let result = self.check_site_entry(entry);
+        self.report_check(result);
     }
 
     /// Compares a replica that has just applied an entry with the committed state.
@@ -60,6 +63,10 @@ impl World {
     /// Checks a request or response at the moment at which an agent sends it.
     pub fn check_sent(&mut self, place: Place, message: &Message, has_lease: bool) {
         self.trace(|| format!("{place:?} sends {}", names::summary(message)));
+        // A request for probes shows no state, and needs no lease.
+        if FlowReport::is(message) {
+            return;
+        }
         let group = &self.groups[place.group];
         let applied = group.log.applied(place.node);
         if message.is_request() && message.method() == Method::Notify {
@@ -76,7 +83,7 @@ impl World {
             self.report_check(result);
         } else if is_for_pbx(message) {
             self.check_sent_to_pbx(place, message, has_lease);
-        } else {
+        } else if self.shape.workload != Workload::Site {
             self.check_sent_to_user(place, message, has_lease);
         }
     }

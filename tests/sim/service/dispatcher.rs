@@ -11,7 +11,9 @@ use presence_agent::LinkId;
 use proxy::local_addresses::{Flow, ListenerProtocol, LocalAddresses};
 use proxy::managers::{ManagerId, Placement, Pong};
 use proxy::upstream::servers::{Server, ServerList, Service};
-use proxy::{AddedUpstream, Path, Proxy, ProxyEvent, ProxySettings, ProxyTimings, ServerAddress, Unsent};
+use proxy::{
+    AddedUpstream, Path, Proxy, ProxyEvent, ProxySettings, ProxyTimings, Queue, ServerAddress, Unsent,
+};
 use router::SipRoute;
 use sip::remote::RemoteServer;
 use sip::{Instant, Message, RequestWriter, Transport};
@@ -41,6 +43,7 @@ pub struct Dispatcher {
 /// Collects what the proxy sends during one call.
 struct Sockets<'a> {
     dispatcher: usize,
+    now: u64,
     links: &'a [Option<LinkId>],
     network: &'a Network,
     seen: &'a mut Coverage,
@@ -124,11 +127,29 @@ impl World {
         }
     }
 
+    /// Sends a keep-alive from the address of a phone.
+    pub fn send_keep_alive(&mut self, dispatcher: usize, flow: Flow) {
+        self.seen.count(Seen::KeepAlive);
+        self.trace(|| format!("{} sends a keep-alive to dispatcher {dispatcher}", flow.remote));
+        for time in self.network.arrivals_over(&flow, Host::Phones, Host::Dispatcher(dispatcher), self.now) {
+            self.at(time, move |world| {
+                if let Some(dispatcher) = world.receiver_of(&flow, dispatcher) {
+                    world.with_proxy(dispatcher, |proxy, now, _| proxy.handle_sign_of_life(&flow, now));
+                }
+            });
+        }
+    }
+
+    /// Closes the connection of a phone, if the flow has one.
+    pub fn close_connection(&mut self, flow: Flow) {
+        if let Some(dispatcher) = self.network.disconnect_phone(flow.connection) {
+            self.with_proxy(dispatcher, |proxy, now, _| proxy.handle_flow_closed(&flow, now));
+        }
+    }
+
     /// Handles a message at the public listener.
     pub fn dispatcher_receives(&mut self, dispatcher: usize, flow: Flow, bytes: Bytes) {
-        let receiver =
-            if flow.transport.reliable() { Some(dispatcher) } else { self.address_holder(dispatcher) };
-        let Some(dispatcher) = receiver else { return };
+        let Some(dispatcher) = self.receiver_of(&flow, dispatcher) else { return };
         let message = parse(bytes);
         self.with_proxy(dispatcher, |proxy, now, sockets| {
             proxy.handle_phone_message(&message, &flow, now, sockets)
@@ -182,6 +203,11 @@ impl World {
             }
             self.with_proxy(dispatcher, Proxy::handle_timeout);
         }
+    }
+
+    /// Returns the dispatcher that gets what a phone sends to `dispatcher`. Datagrams follow the address.
+    fn receiver_of(&self, flow: &Flow, dispatcher: usize) -> Option<usize> {
+        if flow.transport.reliable() { Some(dispatcher) } else { self.address_holder(dispatcher) }
     }
 
     fn ping_manager(&mut self, dispatcher: usize, node: usize) {
@@ -280,8 +306,14 @@ impl World {
             return;
         }
         let Dispatcher { proxy, links, .. } = &mut self.dispatchers[dispatcher];
-        let mut sockets =
-            Sockets { dispatcher, links, network: &self.network, seen: &mut self.seen, sent: Vec::new() };
+        let mut sockets = Sockets {
+            dispatcher,
+            now: self.now,
+            links,
+            network: &self.network,
+            seen: &mut self.seen,
+            sent: Vec::new(),
+        };
         call(proxy, Instant(self.now), &mut sockets);
         for (receiver, bytes) in sockets.sent {
             self.dispatcher_sends(dispatcher, receiver, parse(bytes));
@@ -321,6 +353,9 @@ impl World {
                     handled.expect("a proxy refuses no envelope");
                 });
             }),
+            Receiver::Phone(flow) if self.shape.workload == Workload::Site => {
+                self.send_to_site(dispatcher, flow, message)
+            }
             Receiver::Phone(flow) => {
                 self.check_refusal(&message);
                 if !self.network.is_open(&flow, dispatcher) || !self.dispatchers[dispatcher].has_address() {
@@ -347,6 +382,14 @@ impl proxy::Network for Sockets<'_> {
         }
         self.sent.push((Receiver::Phone(*to), request));
         Ok(())
+    }
+
+    fn is_open(&self, connection: u64) -> bool {
+        self.network.has_connection(connection, self.dispatcher)
+    }
+
+    fn is_busy(&self, connection: &Flow) -> bool {
+        self.network.is_busy(connection, self.now)
     }
 
     fn request_phone_over_tcp(&mut self, _: SocketAddr, _: Bytes) -> Result<(), Unsent> {
@@ -398,6 +441,7 @@ impl proxy::Network for Sockets<'_> {
             ProxyEvent::Retried => self.seen.count(Seen::RequestTriedElsewhere),
             // The proxy reports this event only for a request that all managers have refused.
             ProxyEvent::Responded { status: 503, .. } => self.seen.count(Seen::RequestRefusedByAll),
+            ProxyEvent::Full { queue: Queue::Notifies, .. } => self.seen.count(Seen::ConnectionBusy),
             _ => {}
         }
     }
@@ -417,7 +461,8 @@ fn settings(shape: Shape) -> ProxySettings {
         direct_calls: Some(true),
         feature_code: names::FEATURE_CODE.into(),
         trusted_peers: vec![names::TRUSTED.ip().into()],
-        keep_alive: Duration::ZERO,
+        keep_alive: if shape.has_balancer { 25 * second } else { Duration::ZERO },
+        behind_balancer: shape.has_balancer,
         limits: proxy::ProxyLimits {
             window: 1_000,
             window_bytes: 1 << 20,
