@@ -91,12 +91,33 @@ fn a_513_is_no_delivery_and_the_list_follows_in_small_parts() {
 }
 
 #[test]
+fn an_entry_that_never_fits_blocks_no_other_entry_and_repeats_nothing_else() {
+    let mut server = team(Server::open(), 3);
+    server.exchange(&note("u0", 1, &"long ".repeat(150)));
+    let mut sent = server.receive(&udp(PHONE), &watch("bob", "team", 1, "", LIST));
+
+    let mut accepted = Vec::new();
+    for _ in 0..60 {
+        while let Some(notify) = sent.pop().filter(Message::is_request) {
+            let status = if notify.bytes().len() > 1_472 { 513 } else { 200 };
+            sent.extend(server.receive_response(&udp(PHONE), &notify, status));
+            accepted.extend((status == 200).then_some(notify));
+        }
+        sent = server.advance(1_000);
+    }
+
+    assert_carries_all_in_parts(&accepted, 2, 1_472);
+}
+
+#[test]
 fn a_list_that_has_closed_its_connection_follows_in_parts_below_16_kib() {
     let mut server = team(Server::open(), 60);
     (0..60).for_each(|user| drop(server.exchange(&note(&format!("u{user}"), 1, "here"))));
     let first = server.receive(&stream(PHONE, 7), &watch("bob", "team", 1, "", LIST));
     server.advance(1_500);
 
+    server.sign(INNER, &stream(PHONE, 8), FlowSign::Disconnected);
+    assert!(server.advance(1_000).is_empty(), "another connection of the host has ended");
     server.sign(INNER, &stream(PHONE, 7), FlowSign::Disconnected);
     let retried = server.advance(1_000);
 

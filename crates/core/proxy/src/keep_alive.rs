@@ -53,7 +53,7 @@ impl KeptFlows {
         if let Some(kept) = self.flows.get_mut(&flow) {
             *kept = Kept { last: now, until: kept.until.max(until) };
         } else if self.interval.is_zero() {
-        } else if self.flows.len() >= self.max_flows {
+        } else if self.is_full() {
             self.refused += 1;
         } else {
             self.flows.insert(flow, Kept { last: now, until });
@@ -66,6 +66,10 @@ impl KeptFlows {
         if let Some(kept) = self.flows.get_mut(&flow) {
             kept.last = now;
         }
+    }
+
+    pub fn is_full(&self) -> bool {
+        self.flows.len() >= self.max_flows
     }
 
     pub fn has(&self, flow: UdpFlow) -> bool {

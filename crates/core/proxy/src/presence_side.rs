@@ -3,7 +3,7 @@
 //! `admission` limits each source, `to_managers` keeps a request until a manager answers it, and `to_phones` sends NOTIFYs and responses.
 //! `flow_signs` tells the managers which phones are there. `peers` and `remote_side` serve the subscriptions of and at other servers.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
@@ -60,8 +60,8 @@ pub(crate) struct PresenceSide {
     deliverer: Deliverer,
     hops: Hops,
     flow_signs: FlowSigns,
-    /// The connections over which trusted peers have sent a request.
-    proxy_connections: BTreeSet<(IpAddr, Transport, u64)>,
+    /// The connections over which trusted peers have sent a request, each with whether it has stood in for an earlier one.
+    proxy_connections: BTreeMap<(IpAddr, Transport, u64), bool>,
     /// The peer at each connection that has shown the certificate of a peer.
     peer_connections: BTreeMap<u64, usize>,
     /// The servers of each peer, by its position.
@@ -109,7 +109,7 @@ impl PresenceSide {
             deliverer: Deliverer::new(secret),
             hops: Hops::new(secret, local.inner()),
             flow_signs: FlowSigns::new(secret, probe_key),
-            proxy_connections: BTreeSet::new(),
+            proxy_connections: BTreeMap::new(),
             peer_connections: BTreeMap::new(),
             peer_servers: BTreeMap::new(),
             local,
@@ -130,7 +130,7 @@ impl PresenceSide {
     /// Takes the trusted peers, rates and quotas of `newer`.
     pub fn reload(&mut self, newer: &ProxySettings) {
         self.forwarder.set_trusted_peers(&newer.trusted_peers);
-        self.proxy_connections.retain(|(host, ..)| self.forwarder.is_trusted(*host));
+        self.proxy_connections.retain(|(host, ..), _| self.forwarder.is_trusted(*host));
         self.settings.trusted_peers.clone_from(&newer.trusted_peers);
         self.reload_rates(&newer.limits);
 

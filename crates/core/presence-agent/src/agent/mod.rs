@@ -198,10 +198,12 @@ impl Agent {
     /// Handles the signs of flows at a dispatcher.
     pub(crate) fn handle_flows(&mut self, report: &FlowReport, now: Now) {
         let cx = &mut context!(self, now);
-        for (flow, sign) in &report.signs {
-            self.notifier.handle_sign(cx, report.dispatcher, flow, *sign);
+        for signs in report.by_way() {
+            self.notifier.handle_signs(cx, report.dispatcher, signs);
+            let Some((flow, _)) = signs.first() else { continue };
             // A balancer may have chosen another dispatcher for the phone. Only the answer to a probe proves that.
-            if *sign == FlowSign::Answered || broken(Mutant::KeepAliveMovesFlow) {
+            if signs.iter().any(|(_, sign)| *sign == FlowSign::Answered) || broken(Mutant::KeepAliveMovesFlow)
+            {
                 self.moved_phones.follow_flow(cx, flow, report.dispatcher);
             } else if cx.shard.subscriptions_elsewhere(flow, report.dispatcher).next().is_some() {
                 self.notifier.want_probe(report.dispatcher, *flow);

@@ -28,6 +28,7 @@ pub(crate) struct Deliveries {
     /// Subscriptions ready to send.
     queue: SendQueue,
     windows: Windows,
+    is_turn_of_windows: bool,
     pub(super) closed: ClosedFlows,
     /// The subscriptions that wait for a time of their own, and not for their flow.
     retries: BTreeSet<(Instant, SubscriptionId)>,
@@ -65,7 +66,7 @@ struct Delivery {
     is_stale: bool,
 }
 
-/// Where a subscription waits to send. A queue may also have outdated entries, which this value reveals.
+/// Where a subscription waits to send. Entries are not removed from the queues, so an entry is skipped if its subscription has `None`.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Turn {
     None,
@@ -154,7 +155,7 @@ impl Deliveries {
             is_stale: false,
         };
         let delivery = self.owned.entry(id).or_insert(fresh);
-        // After a request, or on another flow, the subscription need not wait any longer.
+        // Leave the window. The answer to a request needs no room there, and a new epoch may have another flow.
         if delivery.turn == Turn::InWindow {
             delivery.turn = Turn::InQueue;
             self.queue.push(id);
@@ -188,6 +189,13 @@ impl Deliveries {
 
     pub fn set_version(&mut self, id: SubscriptionId, version: u32) {
         self.owned.get_mut(&id).into_iter().for_each(|delivery| delivery.version = version);
+    }
+
+    /// Gives the next document the version of the last one.
+    pub fn reuse_version(&mut self, id: SubscriptionId) {
+        if let Some(delivery) = self.owned.get_mut(&id) {
+            delivery.version = delivery.version.saturating_sub(1);
+        }
     }
 
     /// Records that the watcher has the document with this hash.
@@ -295,9 +303,10 @@ impl Deliveries {
         self.queue.has_next() || self.windows.has_ready()
     }
 
-    /// Returns the next subscription. Those that have waited for their window come last, so that each phone gets its first NOTIFYs soon.
+    /// Returns the next subscription. The queue and the windows take turns, so that neither waits for the end of the other's burst.
     pub fn next_in_queue(&mut self) -> Option<SubscriptionId> {
-        while let Some(id) = self.queue.pop().or_else(|| self.windows.next_waiting()) {
+        self.is_turn_of_windows = !self.is_turn_of_windows;
+        while let Some(id) = self.pop() {
             if let Some(delivery) = self.owned.get_mut(&id).filter(|delivery| delivery.turn != Turn::None) {
                 delivery.turn = Turn::None;
                 return Some(id);
@@ -648,11 +657,11 @@ impl Deliveries {
         failures.is_some_and(|failures| failures.retry_at.is_some())
     }
 
-    /// Returns whether a NOTIFY was sent and not accepted.
-    pub fn is_unaccepted(&self, id: SubscriptionId) -> bool {
+    /// Returns whether the last NOTIFY has failed, and no other is in flight.
+    pub fn has_failed(&self, id: SubscriptionId) -> bool {
         self.owned
             .get(&id)
-            .is_some_and(|delivery| delivery.in_flight.is_some() || delivery.failures.is_some())
+            .is_some_and(|delivery| delivery.in_flight.is_none() && delivery.failures.is_some())
     }
 
     /// Returns the subscriptions whose watchers lack the newest state.
@@ -675,6 +684,14 @@ impl Deliveries {
 
     pub fn len(&self) -> usize {
         self.owned.len()
+    }
+
+    fn pop(&mut self) -> Option<SubscriptionId> {
+        if self.is_turn_of_windows {
+            self.windows.next_waiting().or_else(|| self.queue.pop())
+        } else {
+            self.queue.pop().or_else(|| self.windows.next_waiting())
+        }
     }
 
     /// Queues a subscription after a failure, unless a later NOTIFY has made up for it. Each failure leaves the subscription stale.

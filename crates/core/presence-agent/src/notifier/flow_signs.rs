@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::ops::RangeInclusive;
 
 use sip::FlowToken;
 use sip::control::{FlowReport, FlowSign};
@@ -19,53 +20,42 @@ use crate::values::next_hop::NextHop;
 pub(super) struct WantedProbes(BTreeMap<SocketAddr, BTreeSet<FlowToken>>);
 
 impl Notifier {
-    /// Handles a sign that `dispatcher` has reported. Call [`Self::handle_client_outputs`] after the signs of a report.
-    pub fn handle_sign(
+    /// Handles the signs of one way (see [`FlowToken::way`]). A proxy has thousands of flows and of signs, so its flows are not read for
+    /// each sign. Call [`Self::handle_client_outputs`] after the signs of a report.
+    pub fn handle_signs(
         &mut self,
         cx: &mut Context<'_>,
         dispatcher: SocketAddr,
-        token: &FlowToken,
-        sign: FlowSign,
+        signs: &[(FlowToken, FlowSign)],
     ) {
-        if broken(Mutant::SignsIgnored) {
-            return;
-        }
-        let flows = FlowId::concerned_by(token, sign);
-        if let FlowSign::Authenticated(_) = sign {
-            for id in self.deliveries.open(flows) {
-                // A NOTIFY over a connection has no retransmission. It may wait for the timer of a proxy, or be lost behind the proxy.
-                if token.transport.reliable() {
-                    self.replace_notify(cx, id);
-                } else {
-                    self.retransmit(id);
+        let Some((token, _)) = signs.first().filter(|_| !broken(Mutant::SignsIgnored)) else { return };
+        let way = FlowId::of_way(token);
+        let mut is_heard = false;
+        let mut ended = BTreeSet::new();
+        for (token, sign) in signs {
+            match *sign {
+                FlowSign::Authenticated(user) => {
+                    self.open_for_user(cx, token, user);
+                    // Other accounts of the phone may have subscriptions too.
+                    is_heard = true;
                 }
+                FlowSign::Heard => is_heard = true,
+                FlowSign::Answered => self.try_after_probe(cx, way.clone()),
+                FlowSign::Disconnected => drop(ended.insert(token.connection as u32)),
+                FlowSign::ProbeWanted => {}
             }
-            // Other accounts of the phone may have subscriptions too.
-            return self.handle_sign(cx, dispatcher, token, FlowSign::Heard);
         }
-        match sign {
+        if !ended.is_empty() {
+            let has_ended = |connection| ended.contains(&connection) || ended.contains(&0);
+            for id in self.deliveries.closed.slow(way.clone(), has_ended) {
+                self.give_up_with_connection(cx, id);
+            }
+        }
+        if is_heard && token.transport.reliable() {
+            self.deliveries.try_early(way);
+        } else if is_heard && self.deliveries.closed.may_try_early(way) {
             // The source of a datagram may be forged, and a NOTIFY is larger than a probe.
-            FlowSign::Heard if !token.transport.reliable() => {
-                if self.deliveries.closed.may_try_early(flows) {
-                    self.want_probe(dispatcher, *token);
-                }
-            }
-            FlowSign::Heard => drop(self.deliveries.try_early(flows)),
-            FlowSign::Answered => {
-                for id in self.deliveries.try_early(flows) {
-                    if self.may_be_too_large(cx, id) {
-                        self.send_smaller(cx, id);
-                    } else {
-                        self.retransmit(id);
-                    }
-                }
-            }
-            FlowSign::Disconnected => {
-                for id in self.deliveries.closed.slow(flows) {
-                    self.give_up_with_connection(cx, id);
-                }
-            }
-            FlowSign::Authenticated(_) | FlowSign::ProbeWanted => {}
+            self.want_probe(dispatcher, *token);
         }
     }
 
@@ -115,6 +105,27 @@ impl Notifier {
     pub(super) fn lower_size(&mut self, cx: &Context<'_>, id: SubscriptionId) {
         if let Some(sent) = self.deliveries.in_flight(id) {
             self.sizes.lower(sent.flow, sent.list_size, cx.now.monotonic);
+        }
+    }
+
+    fn open_for_user(&mut self, cx: &mut Context<'_>, token: &FlowToken, user: u32) {
+        for id in self.deliveries.open(FlowId::of_user(token, user)) {
+            // A NOTIFY over a connection has no retransmission. It may wait for the timer of a proxy, or be lost behind the proxy.
+            if token.transport.reliable() {
+                self.replace_notify(cx, id);
+            } else {
+                self.retransmit(id);
+            }
+        }
+    }
+
+    fn try_after_probe(&mut self, cx: &mut Context<'_>, flows: RangeInclusive<FlowId>) {
+        for id in self.deliveries.try_early(flows) {
+            if self.may_be_too_large(cx, id) {
+                self.send_smaller(cx, id);
+            } else {
+                self.retransmit(id);
+            }
         }
     }
 

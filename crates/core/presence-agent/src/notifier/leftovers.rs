@@ -4,25 +4,23 @@
 //! NOTIFY, and ends it unless that is accepted soon. Meanwhile the new SUBSCRIBE waits (`server::quota_wait`). A phone that was only slow
 //! gets a last NOTIFY that asks it to subscribe again.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::time::Duration;
-
-use sip::Instant;
 
 use super::{Notifier, with_due_position};
 use crate::context::Context;
 use crate::shard::{SubscriptionId, WatcherStatus};
 
-/// The subscriptions that are being checked, each with the end of its check.
+/// The subscriptions that are being checked.
 #[derive(Debug, Default)]
-pub(super) struct Leftovers(BTreeMap<SubscriptionId, Instant>);
+pub(super) struct Leftovers(BTreeSet<SubscriptionId>);
 
-/// Allows for one retransmission (Timer E), and ends before the new SUBSCRIBE has waited too long.
+/// The time for the answer, from the sending of the NOTIFY. It allows for one retransmission (Timer E), and ends before the new SUBSCRIBE has waited too long.
 const CHECK: Duration = Duration::from_millis(600);
 
 impl Leftovers {
     pub fn remove(&mut self, id: SubscriptionId) -> bool {
-        self.0.remove(&id).is_some()
+        self.0.remove(&id)
     }
 
     pub fn is_empty(&self) -> bool {
@@ -35,28 +33,24 @@ impl Notifier {
         let Some((_, due)) = with_due_position(cx.shard, id).filter(|_| self.deliveries.has(id)) else {
             return;
         };
-        self.leftovers.0.entry(id).or_insert(cx.now.monotonic + CHECK);
+        self.leftovers.0.insert(id);
         self.deliveries.repeat(id, due);
     }
 
-    /// Ends the checks whose time is over.
-    pub(super) fn end_checks(&mut self, cx: &mut Context<'_>) {
-        let now = cx.now.monotonic;
-        let ended: Vec<_> = self.leftovers.0.extract_if(.., |_, until| *until <= now).collect();
-        for (id, _) in ended {
-            // If the NOTIFY has not even left this manager, nothing is known about the phone.
-            if self.deliveries.is_unaccepted(id)
-                && let Some(subscription) = cx.shard.subscription(id)
-            {
-                let cause = "the phone does not answer, and its account has no room for a new subscription";
-                self.propose_subscription_state(
-                    cx,
-                    id,
-                    subscription.epoch,
-                    WatcherStatus::Deactivated,
-                    cause,
-                );
-            }
+    /// Ends the subscriptions whose check has failed.
+    pub(super) fn end_leftovers(&mut self, cx: &mut Context<'_>) {
+        let is_leftover = |id: &SubscriptionId| {
+            let waited = self
+                .deliveries
+                .in_flight(*id)
+                .and_then(|sent| self.clients.age(&sent.branch, cx.now.monotonic));
+            waited.is_some_and(|waited| waited >= CHECK) || self.deliveries.has_failed(*id)
+        };
+        let ended: Vec<_> = self.leftovers.0.extract_if(.., is_leftover).collect();
+        for id in ended {
+            let Some(subscription) = cx.shard.subscription(id) else { continue };
+            let cause = "the phone does not answer, and has subscribed to the same key again";
+            self.propose_subscription_state(cx, id, subscription.epoch, WatcherStatus::Deactivated, cause);
         }
     }
 }

@@ -282,6 +282,7 @@ impl Notifier {
                     cause = "the connection has a long queue",
                     "Withheld a NOTIFY"
                 );
+                self.take_back(*id);
                 self.deliveries.slow_down(*id, cx.now.monotonic);
                 return true;
             }
@@ -316,7 +317,7 @@ impl Notifier {
         self.lists.tick(cx);
         self.peers.tick(cx);
         self.request_rechecks(cx);
-        self.end_checks(cx);
+        self.end_leftovers(cx);
     }
 
     /// Handles an effect of a command, once this node has booted.
@@ -586,6 +587,9 @@ impl Notifier {
         if matches!(status, 400 | 408 | 413 | 513) {
             self.lower_size(cx, id);
         }
+        if matches!(status, 413 | 513) {
+            self.take_back(id);
+        }
         if let Some(flow) = opened {
             self.deliveries.closed.remove(flow, id);
             self.open_flow(flow);
@@ -619,6 +623,13 @@ impl Notifier {
         self.deliveries.note_failure(id, status);
         if ends {
             self.propose_end(cx, id, epoch, "its NOTIFYs fail");
+        }
+    }
+
+    /// Handles a NOTIFY that has certainly not reached the watcher.
+    fn take_back(&mut self, id: SubscriptionId) {
+        if self.lists.take_back(id) {
+            self.deliveries.reuse_version(id);
         }
     }
 

@@ -40,8 +40,11 @@ impl QuotaWait {
 /// Returns the quota for the command of a new subscription.
 pub(super) fn quota_for(shard: &Shard, subscribe: &SubscribeRequest) -> u32 {
     let quota = subscribe.grant.max_subscriptions;
-    let mut earlier = earlier_of(shard, subscribe).into_iter().filter_map(|id| shard.subscription(id));
-    let is_of_same_phone = earlier.any(|earlier| subscribe.has_host_of(&earlier.dialog));
+    // Many subscriptions to one key are no leftovers, but those of a server or a load test, which must not wait.
+    let is_of_same_phone = match earlier_of(shard, subscribe)[..] {
+        [only] => shard.subscription(only).is_some_and(|earlier| subscribe.has_host_of(&earlier.dialog)),
+        _ => false,
+    };
     if is_of_same_phone && !subscribe.was_over_quota { quota.div_ceil(2) } else { quota }
 }
 

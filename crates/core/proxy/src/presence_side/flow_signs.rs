@@ -78,9 +78,11 @@ impl PresenceSide {
     /// Records the end of a connection. The sign waits until all NOTIFYs that were lost with the connection count as slow at their
     /// managers. Those over newer connections of the host are not slow by then, and are left alone.
     pub fn record_disconnected(&mut self, flow: &Flow, now: Instant) {
-        self.proxy_connections.remove(&(flow.remote.ip(), flow.transport, flow.connection));
+        let has_stood_in =
+            self.proxy_connections.remove(&(flow.remote.ip(), flow.transport, flow.connection));
+        let connection = if has_stood_in == Some(true) { 0 } else { flow.connection };
         if self.flow_signs.disconnected.len() < MAX_SIGNS {
-            self.flow_signs.disconnected.push_back((now + SLOW, *flow));
+            self.flow_signs.disconnected.push_back((now + SLOW, Flow { connection, ..*flow }));
         } else {
             self.flow_signs.dropped += 1;
         }
@@ -181,9 +183,11 @@ impl PresenceSide {
             return;
         }
         let mut token = flow.token(&self.local);
-        // Only the host of a connection counts (`FlowToken::way`), so its connections share their signs.
+        // Only the host of a connection counts (`FlowToken::way`), so its connections share their signs of life.
         if token.transport.reliable() {
             token.remote.set_port(0);
+        }
+        if sign != FlowSign::Disconnected {
             token.connection = 0;
         }
         self.flow_signs.signs.insert((token, sign));

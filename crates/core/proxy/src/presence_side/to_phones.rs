@@ -4,6 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use bytes::Bytes;
+use sip::control::BUSY_CONNECTION;
 use sip::{Instant, Message, Method, Transport};
 
 use super::flow_signs::BALANCED_FLOW;
@@ -83,6 +84,10 @@ impl PresenceSide {
 
     /// Sends the response of a phone or a server to the manager that sent the request.
     pub fn return_to_manager(&self, response: &Message, from: &Flow, network: &mut dyn Network) {
+        // Only this dispatcher may say that a connection is busy. Otherwise one phone could slow down all phones of its proxy.
+        if response.status() == Some(503) && response.extension(BUSY_CONNECTION).is_some() {
+            return network.note(ProxyEvent::Dropped(DropReason::Malformed));
+        }
         match self.deliverer.response(response, &self.local) {
             Ok((manager, bytes)) if response.method() == Method::Subscribe => {
                 network.respond_to_manager(manager, self.with_connection(bytes, from))
@@ -145,12 +150,12 @@ impl PresenceSide {
     /// Records the connection of a request if it is that of a trusted peer.
     pub fn record_proxy_connection(&mut self, from: &Flow) {
         if from.transport.reliable() && self.forwarder.is_trusted(from.remote.ip()) {
-            self.proxy_connections.insert((from.remote.ip(), from.transport, from.connection));
+            self.proxy_connections.entry((from.remote.ip(), from.transport, from.connection)).or_default();
         }
     }
 
     /// Returns the newest connection of a trusted proxy whose connection `to` has ended, as after a restart of the proxy (RFC 5923).
-    fn newer_connection(&self, request: &Message, to: &Flow, network: &dyn Network) -> Option<u64> {
+    fn newer_connection(&mut self, request: &Message, to: &Flow, network: &dyn Network) -> Option<u64> {
         if !to.transport.reliable() || self.proxy_connections.is_empty() || network.is_open(to.connection) {
             return None;
         }
@@ -159,8 +164,10 @@ impl PresenceSide {
         self.forwarder.has_next_route(request, &self.local).then_some(())?;
         let host = to.remote.ip();
         let mut of_host =
-            self.proxy_connections.range((host, to.transport, 0)..=(host, to.transport, u64::MAX));
-        of_host.next_back().map(|(.., connection)| *connection)
+            self.proxy_connections.range_mut((host, to.transport, 0)..=(host, to.transport, u64::MAX));
+        let (&(.., connection), has_stood_in) = of_host.next_back()?;
+        *has_stood_in = true;
+        Some(connection)
     }
 
     /// Opens a connection to a phone or proxy that has closed its own (RFC 3261 18.1.1).
@@ -195,8 +202,12 @@ impl PresenceSide {
 
     /// A balancer has no path for a phone that has not sent here. The datagram would leave from another address, which the phone's NAT
     /// drops, and its entry in the connection tracking would change the phone's port when the balancer later chooses this dispatcher.
+    /// Without a complete table of the flows, every phone is tried.
     pub(super) fn may_notify(&self, flow: UdpFlow) -> bool {
-        !self.settings.behind_balancer || !self.keeps_flows() || self.kept_flows.has(flow)
+        !self.settings.behind_balancer
+            || !self.keeps_flows()
+            || self.kept_flows.is_full()
+            || self.kept_flows.has(flow)
     }
 
     fn keeps_flows(&self) -> bool {

@@ -496,6 +496,7 @@ struct Sent {
     to_phones: Vec<Bytes>,
     responses: Vec<Bytes>,
     kept_open: Vec<Flow>,
+    responses_to_managers: usize,
     signs: Vec<FlowSign>,
     /// Connections of phones are closed.
     is_closed: bool,
@@ -541,7 +542,9 @@ impl Network for Sent {
         Ok(())
     }
 
-    fn respond_to_manager(&mut self, _: SocketAddr, _: Bytes) {}
+    fn respond_to_manager(&mut self, _: SocketAddr, _: Bytes) {
+        self.responses_to_managers += 1;
+    }
 
     fn request_server(&mut self, _: usize, _: ServerAddress, request: Bytes) -> Result<(), Unsent> {
         self.to_servers.push(request);

@@ -30,7 +30,8 @@ pub enum FlowSign {
     Heard,
     /// The phone has answered a probe, so datagrams pass in both directions.
     Answered,
-    /// A connection of the host ended at least [`crate::transaction::SLOW`] ago.
+    /// The connection ended at least [`crate::transaction::SLOW`] ago. Connection 0 stands for one that has carried the NOTIFYs of earlier
+    /// connections of its host.
     Disconnected,
     /// From a manager: the dispatcher is to send a probe.
     ProbeWanted,
@@ -65,6 +66,12 @@ impl FlowReport {
         self.signs.chunks(SIGNS_PER_MESSAGE).map(message).collect()
     }
 
+    /// Returns the signs of each way; see [`FlowToken::way`]. A dispatcher sorts its signs, and leaves out the ports of connections.
+    pub fn by_way(&self) -> impl Iterator<Item = &[(FlowToken, FlowSign)]> {
+        let way = |flow: &FlowToken| FlowToken { connection: 0, ..*flow };
+        self.signs.chunk_by(move |(one, _), (next, _)| way(one) == way(next))
+    }
+
     /// Returns whether a message looks like a report. Its signature is not checked.
     pub fn is(message: &Message) -> bool {
         message.method() == Method::Ack && message.extension(SIGNATURE).is_some()
@@ -94,11 +101,10 @@ impl FlowReport {
 }
 
 impl FlowSign {
-    /// Returns a hash (FNV-1a) of the user part of the URI in From. The host is left out, because a phone may write the domain in one
-    /// request and an address in another.
+    /// Returns a hash (FNV-1a) of the user and the domain in the URI of From.
     pub fn user(uri: &str) -> u32 {
         let behind_scheme = uri.split_once(':').map_or(uri, |(_, rest)| rest);
-        let user = behind_scheme.bytes().take_while(|byte| *byte != b'@');
+        let user = behind_scheme.bytes().take_while(|byte| !b":;".contains(byte));
         user.fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193))
     }
 
@@ -164,9 +170,9 @@ mod tests {
     }
 
     #[test]
-    fn a_user_is_the_same_with_any_host() {
-        assert_eq!(FlowSign::user("sip:201@lab.test"), FlowSign::user("sips:201@192.0.2.1:5061"));
-        assert_ne!(FlowSign::user("sip:201@lab.test"), FlowSign::user("sip:202@lab.test"));
+    fn a_user_is_the_same_with_any_scheme_and_port_but_not_in_another_domain() {
+        assert_eq!(FlowSign::user("sip:201@lab.test"), FlowSign::user("sips:201@lab.test:5061"));
+        assert_ne!(FlowSign::user("sip:201@lab.test"), FlowSign::user("sip:201@other.test"));
     }
 
     fn report(count: u32) -> FlowReport {

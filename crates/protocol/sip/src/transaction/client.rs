@@ -151,6 +151,11 @@ impl<T> ClientTransactions<T> {
         }
     }
 
+    /// Returns for how long a transaction has run.
+    pub fn age(&self, branch: &str, now: Instant) -> Option<Duration> {
+        Some(now + TRANSACTION_LIFETIME - self.live.get(branch)?.gives_up_at)
+    }
+
     pub fn poll_timeout(&self) -> Option<Instant> {
         self.timers.first_key_value().map(|(timer, _)| timer.at)
     }

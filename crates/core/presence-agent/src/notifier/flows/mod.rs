@@ -77,6 +77,7 @@ pub(super) fn back_off(retries: u32) -> Duration {
 
 impl FlowId {
     const FIRST: FlowId = FlowId { way: 0, user: 0, connection: 0, contact: 0 };
+    const LAST: FlowId = FlowId { way: u32::MAX, user: u32::MAX, connection: u32::MAX, contact: u32::MAX };
 
     pub fn of(dialog: &Dialog) -> FlowId {
         let token = dialog.route_set().next().and_then(route_flow);
@@ -89,16 +90,14 @@ impl FlowId {
         }
     }
 
-    /// Returns the flows that a sign concerns.
-    pub fn concerned_by(token: &FlowToken, sign: FlowSign) -> RangeInclusive<FlowId> {
+    pub fn of_way(token: &FlowToken) -> RangeInclusive<FlowId> {
         let way = token.way() as u32;
-        let (first_user, last_user) = match sign {
-            FlowSign::Authenticated(user) => (user, user),
-            _ => (0, u32::MAX),
-        };
-        let first = FlowId { way, user: first_user, ..FlowId::FIRST };
-        let last = FlowId { way, user: last_user, connection: u32::MAX, contact: u32::MAX };
-        first..=last
+        FlowId { way, ..FlowId::FIRST }..=FlowId { way, ..FlowId::LAST }
+    }
+
+    pub fn of_user(token: &FlowToken, user: u32) -> RangeInclusive<FlowId> {
+        let way = token.way() as u32;
+        FlowId { way, user, ..FlowId::FIRST }..=FlowId { way, user, ..FlowId::LAST }
     }
 }
 
@@ -164,8 +163,10 @@ impl ClosedFlows {
         repeats
     }
 
-    pub fn slow(&self, flows: RangeInclusive<FlowId>) -> Vec<SubscriptionId> {
-        self.flows.range(flows).flat_map(|(_, closed)| closed.slow.iter().copied()).collect()
+    /// Returns the subscriptions with a slow NOTIFY on the connections for which `is_meant` is true.
+    pub fn slow(&self, flows: RangeInclusive<FlowId>, is_meant: impl Fn(u32) -> bool) -> Vec<SubscriptionId> {
+        let meant = self.flows.range(flows).filter(|(flow, _)| is_meant(flow.connection));
+        meant.flat_map(|(_, closed)| closed.slow.iter().copied()).collect()
     }
 
     /// Returns the subscriptions to retry. `is_sending` says whether a flow has a NOTIFY in its window.

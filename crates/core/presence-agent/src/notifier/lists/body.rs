@@ -30,8 +30,10 @@ pub(super) struct Fresh {
 }
 
 /// What must be made up for if a NOTIFY is not accepted.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub(super) struct InFlight {
+    /// The watches of a partial state; `None` for a full state, and after the places have changed.
+    pub partial: Option<BTreeSet<Place>>,
     /// See [`List::needs_full`].
     pub was_needed: bool,
 }
@@ -115,7 +117,7 @@ impl Lists {
         };
         choice.places.iter().for_each(|place| list.set_sent(*place, 1));
         let was_needed = choice.is_full && std::mem::take(&mut list.needs_full);
-        list.in_flight = Some(InFlight { was_needed });
+        list.in_flight = Some(InFlight { partial: (!choice.is_full).then_some(choice.places), was_needed });
         list.next_version += 1;
         list.has_version_gap = false;
         (list.full_by, list.takeover_by) = (None, None);
@@ -125,6 +127,23 @@ impl Lists {
             ..Composed::of(bytes.into())
         };
         Some(Body { document: Arc::new(document), is_deflated })
+    }
+
+    /// Handles a NOTIFY that has certainly not reached the watcher. Returns whether it had a partial state, which then counts as never sent.
+    /// Otherwise the whole list would follow, on a way that has just refused a part of it.
+    pub fn take_back(&mut self, id: SubscriptionId) -> bool {
+        let Some(list) = self.lists.get_mut(&id) else { return false };
+        let Some(InFlight { partial: Some(places), .. }) =
+            list.in_flight.take_if(|sent| sent.partial.is_some())
+        else {
+            return false;
+        };
+        for place in places {
+            let sent = std::mem::take(&mut list.watches[usize::from(place)].sent);
+            list.tag = list.tag.wrapping_sub(sent);
+            list.mark(place);
+        }
+        true
     }
 
     /// Handles an accepted NOTIFY.
@@ -201,7 +220,7 @@ impl List {
             let fits = busy.iter().map(|(_, size)| size).sum::<usize>() <= rooms.max;
             choice.is_full = self.needs_full || fits && (self.has_version_gap || self.is_known());
             if choice.is_full {
-                choice.add(busy, rooms.max);
+                choice.add(busy.into_iter().filter(|(_, size)| *size <= rooms.max), rooms.max);
                 let others = self.places().filter(|place| !choice.places.contains(place));
                 let with_names = choice.size + others.map(|place| self.size(place, false)).sum::<usize>();
                 if with_names <= rooms.max {
@@ -213,7 +232,12 @@ impl List {
         let names_all = choice.names_all;
         let others = self.fresh.keys().filter(|place| !chosen.contains(place));
         let named = |place| if names_all { self.size(place, false) } else { 0 };
-        choice.add(others.map(|place| (*place, self.size(*place, true) - named(*place))), rooms.usual);
+        let others = others.map(|place| (*place, self.size(*place, true) - named(*place)));
+        choice.add(others.clone().filter(|(_, size)| *size <= rooms.max), rooms.usual);
+        // Watches above the limit come last, the smallest first. One of them may never arrive, and would block all that follow it.
+        if choice.size == 0 {
+            choice.add(others.min_by_key(|(_, size)| *size), rooms.usual);
+        }
         choice
     }
 

@@ -289,7 +289,7 @@ impl Lists {
             });
         }
 
-        list.needs_full |= lost.is_some_and(|lost| lost.was_needed);
+        list.needs_full |= lost.as_ref().is_some_and(|lost| lost.was_needed);
         list.has_version_gap |= lost.is_some();
         let is_asked = is_due && list.asked_at != list.subscription.asked_at;
         let is_first_change = list.needs_full && list.full_by.is_none() && !list.fresh.is_empty();
@@ -388,6 +388,9 @@ impl Lists {
         (list.generation, list.sources) = (self.generations, sources);
         list.needs_full |= !before.is_empty();
         list.has_lost_entries |= !before.is_empty();
+        if let Some(sent) = &mut list.in_flight {
+            sent.partial = None;
+        }
         list.stale.clear();
         list.awaited.clear();
         list.fresh.clear();

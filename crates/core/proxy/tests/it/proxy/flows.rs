@@ -75,6 +75,20 @@ fn a_busy_connection_refuses_notifies_and_takes_other_requests() {
 }
 
 #[test]
+fn a_phone_cannot_say_that_its_connection_is_busy() {
+    let (mut proxy, mut sent) = serving_proxy();
+    send(&mut proxy, &mut sent, notify(), at(0)).unwrap();
+    let notify = parse(&sent.to_phones[0]);
+
+    for header in [sip::control::BUSY_CONNECTION, "Retry-After"] {
+        let response = ResponseWriter::new(&notify, 503).header(header, 1).finish();
+        proxy.handle_phone_message(&parse(response), &phone(), at(0), &mut sent);
+    }
+
+    assert_eq!(sent.responses_to_managers, 1);
+}
+
+#[test]
 fn only_a_trusted_proxy_gets_its_notifies_over_its_new_connection() {
     const EDGE: &str = "Route: <sip:edge.test;transport=tcp;lr>\r\nFrom:";
     for (is_trusted, route, arrives) in [(true, EDGE, true), (false, EDGE, false), (true, "From:", false)] {
