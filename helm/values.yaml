@@ -62,7 +62,7 @@ managers:
   podAnnotations: {}
 
 dispatchers:
-  mode: service         # service: behind a Service; host: on the nodes' addresses, required for phones on UDP behind NAT
+  mode: service         # service: behind a Service; host: on the nodes' addresses, required for phones on UDP that send no keep-alives
   replicas: 2           # only for mode: service
   autoscaling: {enabled: false, min: 2, max: 10, cpu: 70, connections: 30000}  # connections: 0 if the cluster has no adapter for pod metrics
   service:
@@ -75,6 +75,7 @@ dispatchers:
     sourceRanges: []    # networks that may connect to the load balancer; empty: all
   ports: {}             # the ports that phones connect to; default {sip: 5060, tls: 5061, wss: 443}, with mode: host wss: 8443
   hostPorts: {inner: 7000, http: 8080}  # mode: host: the ports used on each node besides `ports`
+  virtualAddress: ""    # mode: host: a further address for phones, which keepalived moves between the nodes; see docs/nodes.md
   phoneTls: ""          # a Secret with tls.crt and tls.key; enables SIP over TLS and over WebSocket
   files: ""             # a Secret mounted at /etc/vedette-upstream, for settings such as config.dispatcher.upstream_ca
   resources: {requests: {cpu: 250m, memory: 256Mi}, limits: {memory: 1Gi}}

@@ -1,4 +1,4 @@
-# Phones on UDP behind NAT: dispatchers use the addresses of labelled nodes.
+# Phones on UDP that send no keep-alives: dispatchers use the addresses of labelled nodes.
 domains: [example.com]
 auth: {accounts: vedette-accounts}
 dispatchers: {mode: host, pod: {nodeSelector: {vedette/sip: "true"}}}

@@ -18,6 +18,7 @@ spec:
   selector: {{ $selector }}
 ---
 {{- else }}
+{{- if $own.virtualAddress }}{{ fail "dispatchers.virtualAddress is set, but pods behind a Service cannot listen on it: set dispatchers.mode=host, or use dispatchers.service.address" }}{{ end }}
 {{- $service := $own.service }}
 {{- $udp := list (dict "name" "sip-udp" "port" $public.sip "targetPort" "sip-udp" "protocol" "UDP") }}
 {{- $tcp := list (dict "name" "sip" "port" $public.sip "targetPort" "sip" "protocol" "TCP") }}
@@ -66,16 +67,21 @@ spec:
     {{- $advertised := include "vedette.beforePort" (include "vedette.phones" .) }}
     {{- $any := include "vedette.anyAddress" . }}
     {{- $podAddress := ternary "[$(POD_IP)]" "$(POD_IP)" (eq $any "[::]") }}
+    {{- /* The virtual address is first, because a PBX sends calls to the first listener. */}}
+    {{- $addresses := list $podAddress }}
+    {{- with $own.virtualAddress }}{{ $addresses = prepend $addresses (include "vedette.beforePort" .) }}{{ end }}
+    {{- $listen := list }}
+    {{- range $addresses }}{{ $listen = append $listen (printf "%s:%v" . $bound.sip) }}{{ end }}
     {{- $listeners := list }}{{ $ports := list (dict "name" "sip-udp" "containerPort" $bound.sip "protocol" "UDP") (dict "name" "sip" "containerPort" $bound.sip "protocol" "TCP") (dict "name" "inner" "containerPort" $inner "protocol" "TCP") (dict "name" "http" "containerPort" $http "protocol" "TCP") }}
     {{- if $own.phoneTls }}
     {{- range $transport := list "tls" "wss" }}
     {{- $advertise := ternary "" (printf ",advertise=\"%s:%v\"" $advertised (get $public $transport)) (empty $advertised) }}
-    {{- $listeners = append $listeners (printf "{transport=%s,bind=\"%s:%v\"%s}" $transport $podAddress (get $bound $transport) $advertise) }}
+    {{- range $addresses }}{{ $listeners = append $listeners (printf "{transport=%s,bind=\"%s:%v\"%s}" $transport . (get $bound $transport) $advertise) }}{{ end }}
     {{- end }}
     {{- $ports = concat $ports (list (dict "name" "sips" "containerPort" $bound.tls "protocol" "TCP") (dict "name" "wss" "containerPort" $bound.wss "protocol" "TCP")) }}
     {{- end }}
     {{- $env := dict
-      "VEDETTE_DISPATCHER__LISTEN" (printf "%s:%v" $podAddress $bound.sip)
+      "VEDETTE_DISPATCHER__LISTEN" (join "," $listen)
       "VEDETTE_DISPATCHER__INNER" (printf "%s:%v" $any $inner)
       "VEDETTE_DISPATCHER__DIRECTORY" (dict "configMapKeyRef" (dict "name" (include "vedette.name" (list . "config")) "key" "managers")) }}
     {{- if $host }}
@@ -85,6 +91,7 @@ spec:
     {{- $_ := set $env "VEDETTE_DISPATCHER__ADVERTISE" (printf "%s:%v" $advertised $public.sip) }}
     {{- /* kube-proxy moves a UDP flow only after three failed probes (6 s) and its own update. If the dispatcher exits before that, requests are lost. */}}
     {{- if not (hasKey (.Values.config.dispatcher | default dict) "drain_seconds") }}{{ $_ := set $env "VEDETTE_DISPATCHER__DRAIN_SECONDS" "20" }}{{ end }}
+    {{- if not (hasKey (.Values.config.dispatcher | default dict) "behind_balancer") }}{{ $_ := set $env "VEDETTE_DISPATCHER__BEHIND_BALANCER" "true" }}{{ end }}
     {{- end }}
     {{- with include "vedette.publicName" . }}{{ $_ := set $env "VEDETTE_DISPATCHER__PUBLIC_NAME" . }}{{ end }}
     {{- if $listeners }}{{ $_ := set $env "VEDETTE_DISPATCHER__LISTENERS" (printf "[%s]" (join "," $listeners)) }}{{ end }}

@@ -32,6 +32,8 @@ MISTAKES = {
     "dispatchers.service.type=NodePort,dispatchers.ports.sip=30060": "dispatchers.service.address",
     "dispatchers.service.type=NodePort,dispatchers.service.address=192.0.2.1": "dispatchers.ports.sip",
     "dispatchers.service.spec.type=NodePort": "type",
+    "dispatchers.virtualAddress=192.0.2.10": "dispatchers.mode=host",
+    "dispatchers.mode=host,dispatchers.virtualAddress=192.0.2.10/24": "virtualAddress",
     "dispatchers.ports.sip=0": "sip",
     "managers.disruptionBudget=one": "disruptionBudget",
     "managers.spread=yes": "spread",
@@ -294,7 +296,7 @@ def check_metrics_token() -> Iterator[str]:
 def check_released_values() -> Iterator[str]:
     """Checks that the values which the last release lacks may be missing, as they are after `helm upgrade --reuse-values`."""
     added = ["env", "commonLabels", "managers.spread", "monitoring.token", "networkPolicy.egress", "dispatchers.ports"]
-    added += ["dispatchers.service.combined", "dispatchers.service.spec"]
+    added += ["dispatchers.service.combined", "dispatchers.service.spec", "dispatchers.virtualAddress"]
     added += [f"{role}.{key}" for role in ["managers", "dispatchers", "auth", "api"] for key in ["env", "disruptionBudget"]]
     common = "secret.existing=own,networkPolicy.enabled=true,dispatchers.service.type=LoadBalancer"
     if objects_with(",".join([common, *(f"{key}=null" for key in added)])) != objects_with(common):

@@ -111,9 +111,9 @@
 -        - name: VEDETTE_MANAGER__DEMO_ACCOUNTS
 -          value: "true"
 
-+          readOnly: true
 +        - mountPath: /etc/vedette-billing
 +          name: auth-1
++          readOnly: true
 
 -              name: vedette-settings-check
 +              name: vedette-secrets

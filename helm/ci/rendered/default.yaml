@@ -450,6 +450,8 @@ spec:
           value: $(POD_IP)
         - name: VEDETTE_DISPATCHER__ADVERTISE
           value: vedette-dispatcher.sip.svc:5060
+        - name: VEDETTE_DISPATCHER__BEHIND_BALANCER
+          value: "true"
         - name: VEDETTE_DISPATCHER__DIRECTORY
           valueFrom:
             configMapKeyRef:
@@ -938,6 +940,8 @@ spec:
           value: $(POD_IP)
         - name: VEDETTE_DISPATCHER__ADVERTISE
           value: vedette-dispatcher.sip.svc:5060
+        - name: VEDETTE_DISPATCHER__BEHIND_BALANCER
+          value: "true"
         - name: VEDETTE_DISPATCHER__DIRECTORY
           value: vedette-manager-0.sip.svc:7201,vedette-manager-1.sip.svc:7201,vedette-manager-2.sip.svc:7201
         - name: VEDETTE_DISPATCHER__DRAIN_SECONDS

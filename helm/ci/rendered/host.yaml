@@ -236,6 +236,8 @@
 -          value: $(POD_IP)
 -        - name: VEDETTE_DISPATCHER__ADVERTISE
 -          value: vedette-dispatcher.sip.svc:5060
+-        - name: VEDETTE_DISPATCHER__BEHIND_BALANCER
+-          value: "true"
 -        - name: VEDETTE_DISPATCHER__DIRECTORY
 -          valueFrom:
 -            configMapKeyRef:
@@ -363,6 +365,8 @@
 
 -        - name: VEDETTE_DISPATCHER__ADVERTISE
 -          value: vedette-dispatcher.sip.svc:5060
+-        - name: VEDETTE_DISPATCHER__BEHIND_BALANCER
+-          value: "true"
 
 -          value: "20"
 +          value: "0"
