@@ -12,13 +12,13 @@
     VERSION=test scripts/image.sh vedette.tar && cluster.py up && cluster.py image vedette.tar
     cluster.py run scripts/kubernetes/run.py vedette:test
 
-`run` sets KUBECONFIG and NODE_CONTROL for its command, which reaches the Services through node-1. A volume is local to its node. Network
-policies are not enforced.
+`run` sets KUBECONFIG, NODE_CONTROL and SPARE_ADDRESS for its command, which reaches the Services through node-1. A volume is local to its
+node. Network policies are not enforced.
 
 The cluster has its own namespaces for network, mounts and processes, and no route to other computers. The programs come from PATH:
 
     apt install containerd runc containernetworking-plugins iptables conntrack iproute2 dnsmasq-base busybox-static e2fsprogs openssl \\
-        binutils age
+        binutils age procps keepalived curl
     micromamba create -p FOLDER -c conda-forge kubernetes-server=1.34 kubernetes-node=1.34 kubernetes-client=1.34 kubernetes-helm etcd \\
         rclone minio-server
 
@@ -145,6 +145,7 @@ def run(command: list[str]) -> NoReturn:
     if not CONTROL_PLANE.first_process():
         fail("no cluster runs; start it with `cluster.py up`")
     env = {"CLUSTER": str(FOLDER), "KUBECONFIG": str(KUBECONFIG), "NODE_CONTROL": shlex.join([*CLUSTER_COMMAND, "node"])}
+    env["SPARE_ADDRESS"] = Network.read().spare_address
     os.execvpe("nsenter", [*CONTROL_PLANE.enter(), *command], os.environ | env)
 
 

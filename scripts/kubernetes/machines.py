@@ -49,6 +49,11 @@ class Network:
         return "fd35:200::1" if self.is_ipv6 else "10.200.0.1"
 
     @property
+    def spare_address(self) -> str:
+        """Returns an address in the network of the nodes that no machine has."""
+        return "fd35:200::100" if self.is_ipv6 else "10.200.0.100"
+
+    @property
     def prefix(self) -> int:
         return 64 if self.is_ipv6 else 24
 

@@ -2,7 +2,8 @@
 """Phones that publish and subscribe continuously and measure the service: phones.py HOST:PORT [options]
 
 Each user's phone publishes increasing numbers, and watchers measure when they get them. A line on standard input ends a step and prints
-its figures as one line of JSON. The line `end` first waits until all watchers have the newest number, and ends the program.
+its figures as one line of JSON. The line `end` first waits until all watchers have the newest number, and ends the program. With --tcp the
+line `reconnect` also replaces the connection.
 
 | figure | what |
 |---|---|
@@ -11,6 +12,7 @@ its figures as one line of JSON. The line `end` first waits until all watchers h
 | waited_ms | the longest time from the 200 to a PUBLISH to its NOTIFY |
 | elsewhere | NOTIFYs from another address than that of the service |
 | lost, dialogs_lost | lost subscriptions and entity-tags, and the subscriptions alone |
+| silent | connections that the phones replaced because a keep-alive got no answer |
 | behind | watchers without an acknowledged number for more than 300 ms, or at the end |
 """
 
@@ -29,32 +31,43 @@ from clients import credentials, host_port, local_address
 from sip import TIMER_F, Datagrams, Dialog, Message, Transactions, publication
 
 SLOW = 0.3
+# The seconds between two keep-alives on a connection, and until their answer (RFC 5626 section 4.4.1).
+PING_INTERVAL = 10
+PONG_TIMEOUT = 10
+CONNECT_TIMEOUT = 2
 NOTE = re.compile(r"<note>number (\d+)</note>")
 
 
 class Stream:
-    """One connection for all phones, which is reopened when it breaks."""
+    """One connection for all phones, which is reopened when it breaks or a keep-alive gets no answer."""
 
     name = "TCP"
 
     def __init__(self, server):
         self.server, self.writer = server, None
+        self.pong = asyncio.Event()
 
     @classmethod
     async def open(cls, take, server):
         wire = cls(server)
         wire.keeper = asyncio.create_task(wire.read(await wire.connect(), take))
+        wire.pinger = asyncio.create_task(wire.ping())
         return wire
 
     async def connect(self):
-        reader, self.writer = await asyncio.open_connection(*self.server)
+        # A Service may choose a pod on a lost node, and the kernel would try that pod for two minutes.
+        reader, self.writer = await asyncio.wait_for(asyncio.open_connection(*self.server), CONNECT_TIMEOUT)
         self.me = host_port(*self.writer.get_extra_info("sockname")[:2])
         return reader
 
     async def read(self, reader, take):
         while True:
             try:
-                head = await reader.readuntil(b"\r\n\r\n")
+                first_line = await reader.readuntil(b"\r\n")
+                if first_line == b"\r\n":
+                    self.pong.set()
+                    continue
+                head = first_line + await reader.readuntil(b"\r\n\r\n")
                 length = int(re.search(rb"(?i)content-length: *(\d+)", head).group(1))
                 take(Message(head + await reader.readexactly(length)), self.server)
             except (OSError, EOFError):
@@ -65,6 +78,24 @@ class Stream:
                     except OSError:
                         await asyncio.sleep(0.05)
                 self.reopened()
+
+    async def ping(self) -> None:
+        """A node without power resets no connection, and the kernel would retransmit on it for a quarter of an hour."""
+        while True:
+            await asyncio.sleep(PING_INTERVAL)
+            pinged = self.writer
+            self.pong.clear()
+            self.send(b"\r\n\r\n")
+            try:
+                await asyncio.wait_for(self.pong.wait(), PONG_TIMEOUT)
+            except TimeoutError:
+                if pinged and pinged is self.writer:
+                    self.was_silent()
+                    self.reconnect()
+
+    def reconnect(self) -> None:
+        if self.writer:
+            self.writer.transport.abort()
 
     def send(self, data):
         if self.writer:
@@ -79,7 +110,10 @@ class Network:
         self.reset()
 
     def reset(self):
-        self.figures = dict(published=0, refused={}, unanswered=0, slowest_ms=0, slow=0, waited_ms=0, elsewhere=0, lost=0, dialogs_lost=0)
+        self.figures = dict(published=0, refused={}, unanswered=0, slowest_ms=0, slow=0, waited_ms=0, elsewhere=0, lost=0, dialogs_lost=0, silent=0)
+
+    def count_silent(self) -> None:
+        self.figures["silent"] += 1
 
     def go_on(self):
         """Repeats pending requests and refreshes the subscriptions over a new connection."""
@@ -225,6 +259,7 @@ async def main():
     if asked.tcp:
         network.wire = await Stream.open(network.receive, service)
         network.wire.reopened = network.go_on
+        network.wire.was_silent = network.count_silent
     else:
         network.wire = await Datagrams.open(network.receive, service, local_address(service[0]))
         network.wire.me = host_port(*network.wire.transport.get_extra_info("sockname")[:2])
@@ -241,6 +276,10 @@ async def main():
     loop, step = asyncio.get_running_loop(), ""
     while step != "end":
         step = (await loop.run_in_executor(None, sys.stdin.readline)).strip() or "end"
+        if step == "reconnect" and asked.tcp:
+            reopened = network.reopened
+            network.wire.reconnect()
+            await reopened.wait()
         if step == "end":
             for task in tasks:
                 task.cancel()

@@ -5,11 +5,13 @@ Each row makes a change and prints one line with the effect on phones and its li
 nodes. Must run where pods and Services can be reached, such as in `cluster.py run`. `run.py --list` lists the rows.
 
 From the environment: KUBECTL and HELM, commands with their arguments; NAMESPACE, which is created and deleted [vedette-test]; KEEP=1 keeps it;
-OLD_CHART and OLD_IMAGE, those of the last release, without which the row from_release is skipped. The row s3 needs minio, rclone and
-age-keygen. In s3 and billing_down the pods connect to this computer.
-The rows about nodes cordon and break nodes, so use a cluster for tests. They are skipped with fewer than three nodes. Two of them need
+OLD_CHART and OLD_IMAGE, those of the last release, without which the rows that upgrade from it are skipped. The row s3 needs minio,
+rclone and age-keygen. In s3 and billing_down the pods connect to this computer.
+The rows about nodes cordon and break nodes, so use a cluster for tests. They are skipped with fewer than three nodes. Most of them need
 NODE_CONTROL, a command for these arguments: `off NODE` cuts a node's power, `on NODE` starts it, and `run NODE COMMAND...` runs a command
 on it as root. `cluster.py run` sets it. These rows never break the first node by name, through which this computer may reach the Services.
+The rows about phones behind a NAT also need SPARE_ADDRESS, a free address in the network of the nodes, which `cluster.py run` sets too.
+As root in that network, they route the address on this computer like a load balancer, or run keepalived on the nodes.
 The last line names the rows that were skipped.
 Exit status: 0 all limits were kept, 1 a limit was exceeded, 2 the test could not run.
 """
@@ -28,16 +30,22 @@ import sys
 import time
 from collections.abc import Iterator
 
+import balancer
 import billing
 import bucket
 from clients import Api, Requests, StoredData, accounts, host_port, local_address, metrics, metrics_status, register
 
 CHART = pathlib.Path(__file__).resolve().parents[2] / "helm"
 PHONES = pathlib.Path(__file__).with_name("phones.py")
+NAT_PHONES = PHONES.with_name("nat_phones.py")
 NAMESPACE = os.environ.get("NAMESPACE", "vedette-test")
 RELEASE = "vedette"
 TIME_LIMIT = 180  # the longest time for a change, in seconds
 REFRESH = 20  # seconds between two refreshes of a phone's subscription
+KEEP_ALIVE = 30  # seconds between two keep-alives of a phone behind a NAT
+LAMP_TIME = 2  # seconds from the opening of the way to a phone until its lamps are right
+VRRP_TIME = 4  # seconds in which keepalived moves the address of a lost node: three advertisements, and less than 1 s of skew
+DISPATCHERS = "app.kubernetes.io/component=dispatcher"
 MANAGERS = "app.kubernetes.io/component=manager"
 ROLES = "app.kubernetes.io/component in (manager, dispatcher, auth, api)"
 
@@ -115,10 +123,30 @@ def node_address() -> str:
     return kubectl("get", "nodes", "-o", "jsonpath={.items[0].status.addresses[?(@.type=='InternalIP')].address}").split()[0]
 
 
+def node_addresses() -> dict[str, str]:
+    addresses = "jsonpath={.status.addresses[?(@.type=='InternalIP')].address}"
+    return {node: kubectl("get", "node", node, "-o", addresses).split()[0] for node in nodes()}
+
+
+def spare_address() -> str:
+    several_nodes()
+    if not {"SPARE_ADDRESS", "NODE_CONTROL"} <= os.environ.keys():
+        raise Skipped("SPARE_ADDRESS or NODE_CONTROL is not set")
+    return os.environ["SPARE_ADDRESS"]
+
+
 def nodes() -> list[str]:
     """Returns the names of the nodes that take pods."""
     found = json.loads(kubectl("get", "nodes", "-o", "json"))["items"]
     return sorted(node["metadata"]["name"] for node in found if not node["spec"].get("taints"))
+
+
+def last_release() -> tuple[str, dict[str, str]]:
+    """Returns the chart, and the values for the image."""
+    if not {"OLD_CHART", "OLD_IMAGE"} <= os.environ.keys():
+        raise Skipped("OLD_CHART or OLD_IMAGE is not set")
+    repository, tag = os.environ["OLD_IMAGE"].rsplit(":", 1)
+    return os.environ["OLD_CHART"], {"image__repository": repository, "image__tag": tag}
 
 
 def several_nodes() -> list[str]:
@@ -129,15 +157,44 @@ def several_nodes() -> list[str]:
 
 def node_to_break() -> str:
     """Returns a node other than the first, with a dispatcher if there is such a node."""
-    with_dispatcher = {pod["spec"]["nodeName"] for pod in pods("app.kubernetes.io/component=dispatcher")}
+    with_dispatcher = {pod["spec"]["nodeName"] for pod in pods(DISPATCHERS)}
     return max(several_nodes()[1:], key=lambda node: node in with_dispatcher)
 
 
-def node_control(*words: str) -> None:
+def node_control(*words: str, text: str = "") -> str:
     if "NODE_CONTROL" not in os.environ:
         raise Skipped("NODE_CONTROL is not set")
-    if subprocess.run([*shlex.split(os.environ["NODE_CONTROL"]), *words]).returncode:
+    done = subprocess.run([*shlex.split(os.environ["NODE_CONTROL"]), *words], input=text, stdout=subprocess.PIPE, text=True)
+    if done.returncode:
         raise Failed(f"NODE_CONTROL {' '.join(words)} has failed")
+    return done.stdout
+
+
+@contextlib.contextmanager
+def without_power(node: str) -> Iterator[None]:
+    node_control("off", node)
+    try:
+        yield
+    finally:
+        node_control("on", node)
+
+
+def allow_foreign_addresses(node: str, address: str) -> None:
+    node_control("run", node, "sysctl", f"net.{'ipv6' if ':' in address else 'ipv4'}.ip_nonlocal_bind=1")
+
+
+def start_keepalived(node: str, address: str) -> None:
+    settings = (CHART / "ci" / "keepalived.conf").read_text().replace("192.0.2.10", address)
+    node_control("run", node, "tee", "/run/trial-keepalived.conf", text=settings)
+    node_control("run", node, "keepalived", "--vrrp", "--use-file=/run/trial-keepalived.conf", "--pid=/run/trial-keepalived.pid")
+
+
+def stop_keepalived(node: str) -> None:
+    node_control("run", node, "sh", "-c", "test ! -f /run/trial-keepalived.pid || kill $(cat /run/trial-keepalived.pid)")
+
+
+def has_address(node: str, address: str) -> bool:
+    return bool(node_control("run", node, "ip", "-oneline", "address", "show", "to", address))
 
 
 @contextlib.contextmanager
@@ -232,7 +289,21 @@ class Phones:
     """Phones over UDP and over TCP that run during all rows."""
 
     def __init__(self, *flags):
-        self.all = {"UDP": Process(*flags), "TCP": Process("--tcp", *flags)}
+        self.service = host_port(address("vedette-dispatcher"), 5060)
+        words = [PHONES, self.service, "--rate", "10", "--users", "10", *flags]
+        self.all = {"UDP": Process(*words), "TCP": Process(*words, "--tcp")}
+
+    def connect_through(self, node: str) -> None:
+        """Lets the phones on TCP connect again until the Service chooses the dispatcher of this node, if the node has one."""
+        for pod in pods(DISPATCHERS):
+            if pod["spec"]["nodeName"] == node:
+                until(lambda: self.reconnects_to(pod["status"]["podIP"]), f"a connection to {node}")
+
+    def reconnects_to(self, dispatcher: str) -> bool:
+        self.all["TCP"].step("reconnect")
+        # The dispatchers count the new connection and the end of the old one a moment later.
+        time.sleep(1)
+        return any(number for series, number in metrics(dispatcher, 8080).items() if series.startswith("vedette_dispatcher_connections{"))
 
     def step(self, name):
         return {transport: phones.step(name) for transport, phones in self.all.items()}
@@ -243,22 +314,30 @@ class Phones:
 
 
 class Process:
-    def __init__(self, *flags):
-        self.service = host_port(address("vedette-dispatcher"), 5060)
-        command = [sys.executable, "-B", PHONES, self.service, "--rate", "10", "--users", "10", *flags]
+    def __init__(self, *words):
+        command = [sys.executable, "-B", *words]
         self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         self.read()
 
     def read(self):
         line = self.process.stdout.readline()
         if not line:
-            raise Failed("phones.py has exited")
+            raise Failed(f"{self.process.args[2].name} has exited")
         return json.loads(line)
 
     def step(self, name):
         self.process.stdin.write(name + "\n")
         self.process.stdin.flush()
         return self.read()
+
+
+@contextlib.contextmanager
+def nat_phones(service: str, *flags: str) -> Iterator[Process]:
+    phones = Process(NAT_PHONES, host_port(service, 5060), *flags)
+    try:
+        yield phones
+    finally:
+        phones.process.kill()
 
 
 class Report:
@@ -279,12 +358,13 @@ class Report:
         return f"{result}. Skipped rows: {', '.join(self.skipped) or 'none'}."
 
     def phones(self, row, all_figures, note="", replaced=False):
-        """`replaced`: the dispatchers were replaced. Phones on UDP behind a Service then get no NOTIFY until they refresh."""
+        """`replaced`: the dispatchers were replaced. These phones on UDP send no keep-alives, so they then get no NOTIFY until they refresh."""
         for transport, figures in all_figures.items():
             refused = sum(figures["refused"].values()) + figures["unanswered"]
             waited = (REFRESH + 1) * 1000 if replaced and transport == "UDP" else 1500
             is_good = refused == figures["lost"] == 0 and figures["slowest_ms"] <= 300 and figures["waited_ms"] <= waited
             is_good &= figures["elsewhere"] == 0 or replaced
+            is_good &= figures["published"] > 0
             detail = f" {figures['refused']}" if figures["refused"] else ""
             self.line(
                 f"{row}, {transport}",
@@ -293,6 +373,12 @@ class Report:
                 f"{figures['slow']} over 300 ms; watchers waited {figures['waited_ms']} ms (at most {waited}); "
                 f"{figures['elsewhere']} NOTIFYs from elsewhere, {figures['lost']} lost{note}",
             )
+
+    def lamps(self, row: str, figures: dict[str, int], is_good: bool, text: str) -> None:
+        """Prints the figures of nat_phones.py after the text about the limit of the row."""
+        is_good &= figures["published"] > 0 and figures["lost"] == 0
+        counts = f"{figures['probed']} phones probed, {figures['dropped']} messages dropped by NATs, {figures['lost']} lost"
+        self.line(row, is_good, f"{text}; {figures['published']} PUBLISHes, {counts}")
 
 
 class Trial:
@@ -413,8 +499,7 @@ class Trial:
         took = until(lambda: sum(map(is_ready, pods(MANAGERS))) >= 2, "two managers that serve")
         until(lambda: all_ready(9), "nine ready pods")
         time.sleep(REFRESH)  # refusals of this outage must not count for the next row
-        lost = total(self.phones.step("all managers deleted"), "lost")
-        self.report.line("all managers deleted", took <= 4 and lost == 0, f"served {took:.1f} s after the second one ran (at most 4), {lost} lost")
+        self.check_none_lost("all managers deleted", took <= 4, f"served {took:.1f} s after the second one ran (at most 4)")
 
     def scale(self):
         """3, 5, 3, 1 and 3 managers"""
@@ -431,8 +516,14 @@ class Trial:
         if refused:
             self.noticed(row, note=f"; the list of members was correct {took:.0f} s later")
         else:
-            lost = total(self.phones.step(row), "lost")
-            self.report.line(row, lost == 0, f"{lost} lost; the list of members was correct {took:.0f} s later")
+            self.check_none_lost(row, True, f"the list of members was correct {took:.0f} s later")
+
+    def check_none_lost(self, row: str, is_good: bool, text: str) -> None:
+        """For a step in which requests may be refused or slow."""
+        figures = self.phones.step(row)
+        lost = total(figures, "lost")
+        published = ", ".join(f"{each['published']} over {transport}" for transport, each in figures.items())
+        self.report.line(row, is_good and lost == 0 and all_published(figures), f"{text}; PUBLISHes: {published}; {lost} lost")
 
     def grow(self) -> None:
         """6, 9 and 3 managers by helm upgrade alone: the groups follow"""
@@ -539,8 +630,7 @@ class Trial:
             jobs = kubectl("get", "cronjobs", "-o", "name").split()
         self.report.line("drill", is_whole and "drill" in kinds and not jobs, f"data whole: {is_whole}; findings {kinds}; backup jobs {jobs}")
         restarted = len(before - containers())
-        lost = total(self.phones.step("drill"), "lost")
-        self.report.line("drill, production", restarted + lost == 0, f"{restarted} containers restarted, {lost} lost")
+        self.check_none_lost("drill, production", restarted == 0, f"{restarted} containers restarted")
 
     def begin_with_data(self, chart: pathlib.Path | str = CHART, **values: object) -> StoredData:
         """Only users with accounts can leave messages."""
@@ -573,7 +663,7 @@ class Trial:
         time.sleep(5)
         after = self.phones.step("afterwards")
         published, behind = total(after, "published"), sum(figures["waited_ms"] > 1500 for figures in after.values())
-        is_good = dialogs + total(after, "lost") + behind == 0 and published > 0
+        is_good = dialogs + total(after, "lost") + behind == 0 and all_published(after)
         self.report.line(f"{row}, phones", is_good, f"{dialogs} dialogs lost; then {published} PUBLISHes, {behind} transports with late watchers")
         verdict = ctl("status")["verdict"]
         self.report.line(f"{row}, verdict", verdict["is_well"], " ".join(finding["text"] for finding in verdict["findings"]))
@@ -641,8 +731,8 @@ class Trial:
     def lost_node(self) -> None:
         """a node loses power and returns; meanwhile dispatchers can be added, and a restart of the managers is refused"""
         node = node_to_break()
-        node_control("off", node)
-        try:
+        self.phones.connect_through(node)
+        with without_power(node):
             self.check_without(node, "node lost", ROLES)
             helm("upgrade", RELEASE, CHART, "--reuse-values", dispatchers__replicas=3)
             try:
@@ -652,8 +742,6 @@ class Trial:
                 refusal = str(failure)
             self.report.line("node lost, upgrades", "upgrade-check" in refusal, f"a dispatcher is added; a restart of the managers: {refusal[-150:]!r}")
             helm("upgrade", RELEASE, CHART, "--reuse-values", dispatchers__replicas=2)
-        finally:
-            node_control("on", node)
         self.check_returned("node returned")
 
     def pod_network(self) -> None:
@@ -671,7 +759,7 @@ class Trial:
     def check_without(self, node: str, row: str, selector: str) -> None:
         """Checks that the pods of a broken node leave their Services, and that phones which connect then are served."""
         took = until(lambda: not any(is_ready(pod) for pod in pods(selector) if pod["spec"].get("nodeName") == node), f"unready pods on {node}")
-        # The running phones send no keep-alives, so those on TCP do not notice that their dispatcher is gone.
+        # The running phones may still wait for responses from the broken node.
         phones = Phones()
         try:
             phones.step("started")
@@ -686,9 +774,10 @@ class Trial:
         self.check_nodes(row)
         # A refresh that went to the broken node ends with Timer F.
         time.sleep(32 + REFRESH)
-        dialogs = total(self.phones.step(row), "dialogs_lost")
+        outage = self.phones.step(row)
+        dialogs = total(outage, "dialogs_lost")
         time.sleep(5)  # the time of measurement
-        self.report.line(f"{row}, dialogs", dialogs == 0, f"{dialogs} dialogs lost")
+        self.report.line(f"{row}, dialogs", dialogs == 0, f"{dialogs} dialogs lost; {total(outage, 'silent')} silent connections replaced")
         self.noticed(row)
 
     def check_nodes(self, row: str) -> None:
@@ -715,6 +804,125 @@ class Trial:
         self.helm_test()
         found = [metrics_status(node_address(), 8080, token(key)) for key in ["token", "metrics"]]
         self.report.line("metrics on a node", found == [401, 200], f"{found} with the tokens of the API and of the metrics")
+
+    def nat(self) -> None:
+        """phones on UDP behind NATs and a load balancer: a drain, a scale-down and up, an upgrade, and a lost node"""
+        with self.behind_balancer(CHART) as (phones, route):
+            node = node_to_break()
+            with cordoned([node]):
+                kubectl("drain", node, "--ignore-daemonsets", f"--pod-selector={ROLES}", f"--timeout={TIME_LIMIT}s")
+            until(lambda: all_ready(9), "nine ready pods")
+            self.check_lamps("NAT, node drained", phones)
+
+            for number, row in [(1, "NAT, scaled down"), (2, "NAT, scaled up")]:
+                helm("upgrade", RELEASE, CHART, "--reuse-values", dispatchers__replicas=number)
+                until(lambda: all_ready(number, DISPATCHERS) and len(route.used) == number, f"{number} nodes with a dispatcher")
+                self.check_lamps(row, phones)
+
+            self.upgrade(config__log__trace_ratio="0.001")
+            self.check_lamps("NAT, upgraded", phones)
+
+            node = node_to_break()
+            lost = node_addresses()[node]
+            with without_power(node):
+                took = until(lambda: lost not in route.used, f"a balancer without {node}")
+                # Until now the keep-alives went to the lost node, where no dispatcher could see them.
+                phones.step("the balancer has left the node")
+                self.check_lamps("NAT, node lost", phones, blind=took)
+                # Otherwise the lost pods would still count as ready after the node's start.
+                until(lambda: not all_ready(), f"unready pods on {node}")
+            until(lambda: all_ready(9), "nine ready pods")
+
+    def nat_from_release(self) -> None:
+        """the same phones during the upgrade from the last release: their lamps are right after the next keep-alive that follows it"""
+        chart, image = last_release()
+        with self.behind_balancer(chart, **image) as (phones, _):
+            self.upgrade(image__repository=self.repository, image__tag=self.tag)
+            # The managers and dispatchers of the last release do not follow a keep-alive.
+            meanwhile = phones.step("upgraded")
+            time.sleep(KEEP_ALIVE + LAMP_TIME + 1)
+            figures = phones.step("all phones have sent a keep-alive")
+            figures = {**figures, **{name: figures[name] + meanwhile[name] for name in ["probed", "dropped", "lost"]}}
+            text = f"lamps right {figures['late_ms']} ms after a keep-alive (at most {LAMP_TIME * 1000})"
+            text += f"; during the upgrade {meanwhile['late_ms']} ms, and they waited {meanwhile['waited_ms']} ms"
+            self.report.lamps("NAT, from the last release", figures, figures["late_ms"] <= LAMP_TIME * 1000, text)
+
+    @contextlib.contextmanager
+    def behind_balancer(self, chart: pathlib.Path | str, **values: object) -> Iterator[tuple[Process, balancer.Balancer]]:
+        """Replaces the cluster with one behind a load balancer, and starts phones behind NATs."""
+        public = spare_address()
+        self.uninstall()
+        set_secret("accounts", {"accounts.toml": accounts()})
+        self.begin(chart, auth__accounts="accounts", dispatchers__service__type="LoadBalancer", dispatchers__service__address=public, **values)
+        service = "service/vedette-dispatcher-udp"
+        kubectl("patch", service, "--subresource=status", "-p", json.dumps({"status": {"loadBalancer": {"ingress": [{"ip": public}]}}}))
+        health_port = int(kubectl("get", service, "-o", "jsonpath={.spec.healthCheckNodePort}"))
+        with balancer.running(public, list(node_addresses().values()), health_port) as route:
+            until(lambda: len(route.used) == 2, "two nodes with a dispatcher")
+            with nat_phones(public, f"--keep-alive={KEEP_ALIVE}") as phones:
+                yield phones, route
+
+    def check_lamps(self, row: str, phones: Process, blind: float = 0) -> None:
+        """Waits until each phone has sent a keep-alive. `blind`: the seconds for which the balancer still used a lost node."""
+        time.sleep(KEEP_ALIVE + LAMP_TIME + 1)
+        figures = phones.step(row)
+        late, waited = LAMP_TIME * 1000, round((blind + KEEP_ALIVE + LAMP_TIME) * 1000)
+        # Without a probe no phone has changed its dispatcher, and the row has tested nothing.
+        is_good = figures["late_ms"] <= late and figures["waited_ms"] <= waited and figures["probed"] > 0
+        text = f"lamps right {figures['late_ms']} ms after a keep-alive (at most {late}), waited {figures['waited_ms']} ms (at most {waited})"
+        self.report.lamps(row, figures, is_good, text + (f"; the balancer left the node after {blind:.1f} s" if blind else ""))
+
+    def virtual_address(self) -> None:
+        """phones on UDP behind NATs, without keep-alives, use an address of keepalived as in docs/nodes.md: a lost node, and an upgrade"""
+        virtual = spare_address()
+        names = nodes()
+        self.uninstall()
+        set_secret("accounts", {"accounts.toml": accounts()})
+        for node in names:
+            allow_foreign_addresses(node, virtual)
+        self.start(auth__accounts="accounts", dispatchers__mode="host", dispatchers__virtualAddress=virtual)
+        until(lambda: all_ready(7 + len(names)), "ready pods")
+        try:
+            # The first keepalived gets the address and keeps it.
+            start_keepalived(names[-1], virtual)
+            until(lambda: has_address(names[-1], virtual), f"the address on {names[-1]}")
+            for node in names[:-1]:
+                start_keepalived(node, virtual)
+            self.helm_test()
+            # PUBLISHes to the virtual address would pause while it moves, and no lamp would be wrong in that time.
+            with nat_phones(virtual, f"--publish-at={host_port(node_address(), 5060)}") as phones:
+                self.move_address(names, virtual, phones)
+        finally:
+            for node in names:
+                stop_keepalived(node)
+
+    def move_address(self, names: list[str], virtual: str, phones: Process) -> None:
+        """The last node has the address."""
+        *others, first_holder = names
+
+        def check(row: str) -> None:
+            limit = VRRP_TIME + LAMP_TIME
+            time.sleep(limit + 3)  # the time of measurement
+            figures = phones.step(row)
+            is_good = figures["waited_ms"] <= limit * 1000
+            self.report.lamps(row, figures, is_good, f"lamps waited {figures['waited_ms']} ms (at most {limit * 1000})")
+
+        check("virtual address")
+        with without_power(first_holder):
+            until(lambda: any(has_address(node, virtual) for node in others), "the address on another node")
+            check("virtual address, node lost")
+            # Otherwise the lost pods would still count as ready after the node's start.
+            until(lambda: not all_ready(), f"unready pods on {first_holder}")
+
+        # On a real node, its own start does these two steps.
+        allow_foreign_addresses(first_holder, virtual)
+        start_keepalived(first_holder, virtual)
+        until(lambda: all_ready(7 + len(names)), "ready pods")
+        check("virtual address, node returned")
+
+        kubectl("rollout", "restart", "daemonset/vedette-dispatcher")
+        rolled("daemonset/vedette-dispatcher")
+        check("virtual address, upgraded")
 
     def billing_down(self) -> None:
         """billing fails, and auth.when_down is changed meanwhile: no pod restarts, and the cached answers stay"""
@@ -751,11 +959,9 @@ class Trial:
 
     def from_release(self) -> None:
         """chart and image of the last release are scaled, and upgraded with their values; on several nodes two managers share a node"""
-        if not {"OLD_CHART", "OLD_IMAGE"} <= os.environ.keys():
-            raise Skipped("OLD_CHART or OLD_IMAGE is not set")
-        repository, tag = os.environ["OLD_IMAGE"].rsplit(":", 1)
+        chart, image = last_release()
         with cordoned(spare := nodes()[2:]):
-            stored = self.begin_with_data(os.environ["OLD_CHART"], image__repository=repository, image__tag=tag)
+            stored = self.begin_with_data(chart, **image)
         kubectl("scale", "deployment/vedette-api", "--replicas=3")
         self.upgrade(image__repository=self.repository, image__tag=self.tag)
         self.report.line("upgraded", (found := replicas("deployment/vedette-api")) == 3, f"{found} API pods (expected 3)")
@@ -807,7 +1013,7 @@ class Trial:
 
     def fill(self, row, megabytes):
         before = restarts()
-        flood = subprocess.run([sys.executable, "-B", PHONES, self.phones.all["TCP"].service, "--tcp", "--fill", str(megabytes)], capture_output=True, text=True)
+        flood = subprocess.run([sys.executable, "-B", PHONES, self.phones.service, "--tcp", "--fill", str(megabytes)], capture_output=True, text=True)
         again = restarts() - before
         is_good = again == 0 and '"503"' in flood.stdout
         self.report.line(row, is_good, f"{again} restarts; new phones were answered {flood.stdout.strip()}")
@@ -840,6 +1046,11 @@ def total(figures, name):
     return sum(each[name] for each in figures.values())
 
 
+def all_published(figures) -> bool:
+    """Phones that have published nothing have not tested anything."""
+    return all(each["published"] for each in figures.values())
+
+
 def restarts():
     return sum(status["restartCount"] for pod in pods(MANAGERS) for status in pod["status"].get("containerStatuses", []))
 
@@ -855,7 +1066,10 @@ def termination(pod):
     return None
 
 
-NEW_INSTALLATIONS = ["disk_full", "two_disks", "many_disks", "restore", "s3", "from_release", "cordoned_install", "host_mode", "billing_down", "platform"]
+NEW_INSTALLATIONS = [
+    "disk_full", "two_disks", "many_disks", "restore", "s3", "from_release", "cordoned_install", "host_mode", "nat", "nat_from_release",
+    "virtual_address", "billing_down", "platform",
+]
 ROWS = [
     "install", "helm_test", "leader", "roll_managers", "settings", "reload", "wrong_setting", "roll_dispatchers", "roll_api", "all_managers",
     "grow", "scale", "scale_and_upgrade", "disk", "secret", "wrong_secret", "tls", "certificate", "drain", "drain_nodes", "lost_node",
