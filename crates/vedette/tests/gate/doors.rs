@@ -602,7 +602,7 @@ fn of_grpc(uri: &str) -> Vec<Door> {
     doors
 }
 
-/// The users whose messages the owner gets: those whose subscription would not be refused (docs/clients.md).
+/// The users whose messages the owner gets: those whose subscription would not be refused (docs/sip.md).
 pub const SENDERS: Readers =
     &[&[Owner, AvailabilityOnly, PolitelyBlocked, WaitsForOwner, WaitsForBilling], FRIENDS];
 
