@@ -96,6 +96,7 @@ fn an_account_has_no_more_subscriptions_than_billing_allows() {
     harness.comment("The first phone may have restarted, so the request waits until its subscription has proved to be live");
     harness.phone_answers("200 OK");
     harness.pass(1);
+    harness.commit();
 
     harness.comment("The first subscription continues");
     harness.phone(&subscribe(3, 600, &local_tag, ""));

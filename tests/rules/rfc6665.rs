@@ -268,7 +268,8 @@ fn the_expiry_of_another_record_does_not_shorten_the_grace_of_a_subscription() {
     let expired = server.advance(600_200);
     let sent = server.receive(&udp(PHONE), &subscribe(2, &to_tag(&answer), PRESENCE));
 
-    assert!(body(notify(&expired)).contains("<basic>closed</basic>"), "{expired:?}");
+    assert!(expired.is_empty(), "a NOTIFY would have no lifetime left: {expired:?}");
+    assert!(body(notify(&sent)).contains("<basic>closed</basic>"), "{sent:?}");
     assert_eq!(statuses(&sent), [200]);
 }
 
