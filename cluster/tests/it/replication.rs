@@ -1,5 +1,7 @@
 //! Commands proposed at any node are applied on all nodes in the same order.
 
+use std::time::Duration;
+
 use placement::GroupId;
 
 use crate::harness::{Cluster, GROUP, patient};
@@ -52,7 +54,21 @@ fn many_commands_share_an_entry() {
 
 #[test]
 fn a_follower_of_three_applies_what_it_has_stored_and_that_survives_the_leader() {
-    let mut cluster = Cluster::start_wired(1, patient());
+    // The leader gets no answers, so on a busy machine it may stop sending before it has the second command.
+    let (mut cluster, leader, applied) = (0..5)
+        .find_map(|_| applied_before_the_leader_knows())
+        .expect("a follower applies the second command");
+
+    assert_eq!(cluster.ledger(leader, GROUP).page().state.len(), 1, "the leader has no answer");
+    cluster.kill(leader);
+    let at_third =
+        cluster.ledger((leader + 2) % 3, GROUP).until("both commands", |page| page.state.len() == 2);
+    assert_eq!(at_third.state, applied.state);
+}
+
+/// Returns a cluster, its leader, and the page of the only follower that the leader reaches, with two commands.
+fn applied_before_the_leader_knows() -> Option<(Cluster, usize, Page)> {
+    let cluster = Cluster::start_wired(1, patient());
     let leader = cluster.leader(GROUP);
     let (follower, third) = ((leader + 1) % 3, (leader + 2) % 3);
     cluster.relays().cut(leader, third);
@@ -64,11 +80,9 @@ fn a_follower_of_three_applies_what_it_has_stored_and_that_survives_the_leader()
 
     cluster.propose(leader, GROUP, 1..2);
 
-    let applied = cluster.ledger(follower, GROUP).until("the second command", |page| page.state.len() == 2);
-    assert_eq!(cluster.ledger(leader, GROUP).page().state.len(), 1, "the leader has no answer");
-    cluster.kill(leader);
-    let at_third = cluster.ledger(third, GROUP).until("both commands", |page| page.state.len() == 2);
-    assert_eq!(at_third.state, applied.state);
+    let applied =
+        cluster.ledger(follower, GROUP).within(Duration::from_secs(5), |page| page.state.len() == 2)?;
+    Some((cluster, leader, applied))
 }
 
 #[test]
