@@ -205,7 +205,7 @@ impl Agent {
             if signs.iter().any(|(_, sign)| *sign == FlowSign::Answered) || broken(Mutant::KeepAliveMovesFlow)
             {
                 self.moved_phones.follow_flow(cx, flow, report.dispatcher);
-            } else if cx.shard.subscriptions_elsewhere(flow, report.dispatcher).next().is_some() {
+            } else if cx.shard.watchers_elsewhere(flow, report.dispatcher).next().is_some() {
                 self.notifier.want_probe(report.dispatcher, *flow);
             }
         }

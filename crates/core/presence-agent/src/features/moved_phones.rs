@@ -1,8 +1,9 @@
 //! Lets the subscriptions of a phone in all groups follow it to a new flow, and those of a flow to a new dispatcher.
 //!
 //! A flow moves when its phone has answered the probe of another dispatcher, as after a balancer has lost the first one. All replicas get
-//! that sign. A phone moves when it registers over a new flow. Only the group of the user sees the REGISTER, and reports the move. Each replica of another group keeps the report until no
-//! subscription is left on an old flow, and whichever leads proposes it. If a report is lost, the phone's refreshes do the same.
+//! that sign. A phone moves when it registers over a new flow. Only the group of the user sees the REGISTER, and reports the move. Each
+//! replica keeps a move until no subscription is left on an old flow, and whichever leads proposes it. If a report is lost, the phone's
+//! refreshes do the same.
 //!
 //! An outage may last longer than a registration, and subscriptions last longer still. So each replica remembers the bindings that have
 //! ended, and reports the move when such a phone returns.
@@ -41,7 +42,7 @@ struct Move {
 
 /// The most phones of a user, and the most old routes of a phone. A user has at most half as many bindings.
 const MAX_MOVES: usize = 32;
-/// The subscriptions of one flow that move with one sign. A proxy with more sends further signs.
+/// The users of one flow that move with one sign. A proxy with more sends further signs.
 const MOVED_PER_SIGN: usize = 10_000;
 const USERS_PER_TICK: usize = 1_024;
 const PROPOSE_AGAIN: Duration = Duration::from_secs(1);
@@ -115,8 +116,7 @@ impl MovedPhones {
 
     /// Adds the moves for a flow whose phone has answered the probe of `dispatcher`.
     pub fn follow_flow(&mut self, cx: &mut Context<'_>, flow: &FlowToken, dispatcher: SocketAddr) {
-        let elsewhere = cx.shard.subscriptions_elsewhere(flow, dispatcher).take(MOVED_PER_SIGN);
-        let users: BTreeSet<_> = elsewhere.map(|subscription| subscription.dialog.watcher()).collect();
+        let users: BTreeSet<_> = cx.shard.watchers_elsewhere(flow, dispatcher).take(MOVED_PER_SIGN).collect();
         if users.is_empty() {
             return;
         }

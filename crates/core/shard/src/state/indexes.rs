@@ -7,6 +7,7 @@ mod paged_set;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::net::SocketAddr;
+use std::ops::Bound::{Excluded, Included};
 
 use placement::{NodeId, PresentityKey, Slot};
 use presence::position::Position;
@@ -33,8 +34,8 @@ pub(super) struct Indexes {
     vouched: Tally<PresentityKey>,
     /// The number of live subscriptions per source address, according to the flow in their first route.
     sources: Tally<SourceNetwork>,
-    /// The live subscriptions over UDP, by [`udp_key`] of their first route.
-    udp_flows: PagedSet<(u64, SubscriptionId)>,
+    /// The number of live subscriptions over UDP, by the [`udp_key`] of their first route and the hash of their watcher.
+    udp_flows: Tally<(u64, u64)>,
     records: RecordCounts,
     /// Subscriptions that have ended but are still stored.
     ended: usize,
@@ -85,19 +86,14 @@ impl Indexes {
         self.ended = self.ended + ended(after) - ended(before);
         self.note_watcher(id, before, after);
         // Most refreshes use the same route.
-        let before = before.and_then(first_route);
-        let after = after.and_then(first_route);
+        let [before, after] = [before, after]
+            .map(|subscription| Some((first_route(subscription?)?, subscription?.dialog.watcher())));
         if before != after {
-            let [before, after] =
-                [before, after].map(|route| route.and_then(|route| Some((route_flow(route)?, route))));
-            let network = |(flow, _): (FlowToken, _)| SourceNetwork::of(flow.remote.ip());
-            self.sources.replace(before.map(network), after.map(network));
-            if let Some(key) = before.and_then(|(flow, route)| udp_key(&flow, route_dispatcher(route)?)) {
-                self.udp_flows.remove(&(key, id));
-            }
-            if let Some(key) = after.and_then(|(flow, route)| udp_key(&flow, route_dispatcher(route)?)) {
-                self.udp_flows.insert((key, id));
-            }
+            let [before, after] = [before, after]
+                .map(|origin| origin.and_then(|(route, watcher)| Origin::of(route, account_hash(watcher))));
+            self.sources.replace(before.map(|origin| origin.network), after.map(|origin| origin.network));
+            self.udp_flows
+                .replace(before.and_then(|origin| origin.udp_flow), after.and_then(|origin| origin.udp_flow));
         }
     }
 
@@ -238,10 +234,25 @@ fn first_route(subscription: &Subscription) -> Option<&str> {
     subscription.dialog.route_set().next().filter(|_| subscription.is_live())
 }
 
+/// The keys under which the first route of a subscription counts.
+#[derive(Clone, Copy)]
+struct Origin {
+    network: SourceNetwork,
+    udp_flow: Option<(u64, u64)>,
+}
+
+impl Origin {
+    fn of(route: &str, account: u64) -> Option<Origin> {
+        let flow = route_flow(route)?;
+        let key = route_dispatcher(route).and_then(|dispatcher| udp_key(&flow, dispatcher));
+        Some(Origin { network: SourceNetwork::of(flow.remote.ip()), udp_flow: key.map(|key| (key, account)) })
+    }
+}
+
 /// The bits of a [`udp_key`] that stand for the dispatcher.
 const DISPATCHER_BITS: u64 = (1 << 24) - 1;
 
-/// Returns a hash of a flow over UDP in the high bits, and one of its dispatcher in the low bits. So the subscriptions of a flow
+/// Returns a hash of a flow over UDP in the high bits, and one of its dispatcher in the low bits. So the watchers of a flow
 /// are neighbours in the index, and those at one dispatcher can be skipped at once, although a proxy may bring 100,000.
 fn udp_key(flow: &FlowToken, dispatcher: SocketAddr) -> Option<u64> {
     if flow.transport.reliable() {
@@ -312,7 +323,10 @@ impl Watchers {
     }
 
     fn of(&self, watcher: &str) -> impl Iterator<Item = SubscriptionId> {
-        let account = account_hash(watcher);
+        self.of_hash(account_hash(watcher))
+    }
+
+    fn of_hash(&self, account: u64) -> impl Iterator<Item = SubscriptionId> {
         let entries = self.0.iter_from((account, SubscriptionId(0)));
         entries.take_while(move |(hash, _)| *hash == account).map(|(_, id)| *id)
     }
@@ -448,24 +462,18 @@ impl Shard {
         self.indexes.sources.0.get(&network).copied().unwrap_or(0)
     }
 
-    /// Returns the live subscriptions over a UDP flow whose routes name another dispatcher. Rarely the result has subscriptions
-    /// of another flow with the same hash.
-    pub fn subscriptions_elsewhere(
-        &self,
-        flow: &FlowToken,
-        dispatcher: SocketAddr,
-    ) -> impl Iterator<Item = &Subscription> {
-        let ranges = udp_key(flow, dispatcher).into_iter().flat_map(|here| {
-            [
-                here & !DISPATCHER_BITS..here,
-                here.saturating_add(1)..(here | DISPATCHER_BITS).saturating_add(1),
-            ]
+    /// Returns the watchers with a subscription over a UDP flow whose route names another dispatcher. Rarely the result has a watcher of
+    /// another flow with the same hash.
+    pub fn watchers_elsewhere(&self, flow: &FlowToken, dispatcher: SocketAddr) -> impl Iterator<Item = &str> {
+        let entries = udp_key(flow, dispatcher).into_iter().flat_map(|here| {
+            let below = self.indexes.udp_flows.0.range((here & !DISPATCHER_BITS, 0)..(here, 0));
+            let above = (Excluded((here, u64::MAX)), Included((here | DISPATCHER_BITS, u64::MAX)));
+            below.chain(self.indexes.udp_flows.0.range(above))
         });
-        let entries = ranges.flat_map(|keys| {
-            let from = self.indexes.udp_flows.iter_from((keys.start, SubscriptionId(0)));
-            from.take_while(move |(key, _)| keys.contains(key))
-        });
-        entries.filter_map(|(_, id)| Some(&**self.subscription(*id)?))
+        entries.filter_map(|((_, account), _)| {
+            let id = self.indexes.watchers.of_hash(*account).next()?;
+            Some(self.subscription(id)?.dialog.watcher())
+        })
     }
 
     /// Returns the live subscriptions of a watcher at all owners.

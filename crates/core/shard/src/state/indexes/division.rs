@@ -8,16 +8,14 @@ use std::hint::black_box;
 use std::sync::Arc;
 
 use placement::{PresentityKey, Slot};
-use sip::SourceNetwork;
 
-use super::{Indexes, Tally, first_route};
+use super::{Indexes, Origin, Tally, account_hash, first_route};
 use crate::records::presentity::{IndexChange, RecordCounts};
-use crate::routes::route_flow;
 use crate::state::slots::{SlotState, Slots};
 
-/// The source and the number of the live subscriptions with each route set, by its address in memory. The dialogs of a phone share one copy,
+/// The origin and the number of the live subscriptions of each watcher with each route set, by its address in memory. The dialogs of a phone share one copy,
 /// so each copy is parsed once. The addresses do not affect the sums.
-type RouteCounts = BTreeMap<*const u8, (Option<SourceNetwork>, usize)>;
+type RouteCounts = BTreeMap<(*const u8, u64), (Option<Origin>, usize)>;
 
 impl Indexes {
     /// Removes the entries of the records in `moved`, and returns them. The indexes of documents are left to the caller.
@@ -33,7 +31,6 @@ impl Indexes {
         child.deadlines.tombstones.0 = deadlines.tombstones.0.extract(|(_, (slot, _))| has_moved(*slot));
         child.watchers.0 = self.watchers.0.extract(|(_, id)| has_moved(id.slot()));
         child.waiting.0 = self.waiting.0.extract(|(_, id)| has_moved(id.slot()));
-        child.udp_flows = self.udp_flows.extract(|(_, id)| has_moved(id.slot()));
         child.lists = self.lists.extract_if(.., |id| has_moved(id.slot())).collect();
         let told = self.told_of_watchers.0.extract_if(.., |key, _| has_moved(Slot::of(key)));
         child.told_of_watchers.0 = told.collect();
@@ -44,15 +41,18 @@ impl Indexes {
             child.count_subscriptions(slot, &mut routes);
             update(Arc::make_mut(slot));
         }
-        for (source, count) in routes.into_values() {
-            if let Some(source) = source {
-                child.sources.add(source, count);
+        for (origin, count) in routes.into_values() {
+            let Some(Origin { network, udp_flow }) = origin else { continue };
+            child.sources.add(network, count);
+            if let Some(udp_flow) = udp_flow {
+                child.udp_flows.add(udp_flow, count);
             }
         }
         self.ended -= child.ended;
         self.owners.subtract(&child.owners);
         self.vouched.subtract(&child.vouched);
         self.sources.subtract(&child.sources);
+        self.udp_flows.subtract(&child.udp_flows);
 
         let change = |counts| IndexChange { deadline: (None, None), counts, is_empty: false };
         for (key, presentity) in moved.values().flat_map(|slot| &slot.presentities) {
@@ -71,11 +71,10 @@ impl Indexes {
                 self.vouched.add(PresentityKey::restored(subscription.dialog.watcher()), 1);
             }
             if subscription.is_live() {
-                let (_, count) =
-                    routes.entry(subscription.dialog.route_lines().as_ptr()).or_insert_with(|| {
-                        let flow = first_route(subscription).and_then(route_flow);
-                        (flow.map(|flow| SourceNetwork::of(flow.remote.ip())), 0)
-                    });
+                let account = account_hash(subscription.dialog.watcher());
+                let origin = || first_route(subscription).and_then(|route| Origin::of(route, account));
+                let key = (subscription.dialog.route_lines().as_ptr(), account);
+                let (_, count) = routes.entry(key).or_insert_with(|| (origin(), 0));
                 *count += 1;
             }
         }
@@ -107,5 +106,6 @@ fn prefetch_subscriptions(slot: &SlotState) {
             subscription.ended,
         ));
         black_box((subscription.dialog.numbers.is_vouched, subscription.dialog.route_lines()));
+        black_box(subscription.dialog.watcher().bytes().next());
     }
 }
