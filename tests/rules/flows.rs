@@ -5,7 +5,7 @@ use sip::Message;
 use sip::control::FlowSign;
 
 use super::lists::team;
-use super::phone::{PHONE, PRESENCE, body, note, notify, statuses, watch};
+use super::phone::{PHONE, PRESENCE, body, call, note, notify, statuses, watch};
 use super::server::{INNER, Server, config, stream, udp};
 
 const OTHER_DISPATCHER: &str = "127.0.0.2:7060";
@@ -88,6 +88,33 @@ fn a_513_is_no_delivery_and_the_list_follows_in_small_parts() {
     let retried = server.advance(1_000);
 
     assert_carries_all_in_parts(&server.accept(retried), 3, 1_472);
+}
+
+#[test]
+fn a_lamp_loses_the_details_of_its_call_only_if_it_has_failed_for_its_size() {
+    for is_line_down in [false, true] {
+        let mut server = team(Server::open(), 3);
+        server.exchange(&call("u1", 1, &"long-call-id".repeat(10), "early"));
+        let mut sent =
+            server.receive(&udp(PHONE), &watch("bob", "team", 1, "", &LIST.replace("presence", "dialog")));
+
+        let mut accepted = Vec::new();
+        for second in 0..120 {
+            let is_up = !is_line_down || second > 100;
+            let passes = |notify: &Message| is_up && (is_line_down || notify.bytes().len() <= 1_472);
+            while let Some(notify) = sent.pop().filter(|notify| notify.is_request() && passes(notify)) {
+                sent.extend(server.receive_response(&udp(PHONE), &notify, 200));
+                accepted.push(body(&notify));
+            }
+            sent = server.advance(1_000);
+            if !std::mem::take(&mut server.wanted_probes).is_empty() && is_up {
+                sent.extend(server.sign(INNER, &udp(PHONE), FlowSign::Answered));
+            }
+        }
+
+        let lit = accepted.iter().find(|body| body.contains(">early<")).expect("the lamp");
+        assert_eq!(lit.contains("long-call-id"), is_line_down, "{lit}");
+    }
 }
 
 #[test]

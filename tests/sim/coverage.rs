@@ -175,7 +175,6 @@ seen! {
         KeepAliveForged => "keep-alives with a forged source",
         KeyAfterReboot => "keys granted at the quota after a reboot",
         FragmentsDropped => "datagrams dropped for their size",
-        BufferOverrun => "connections that a proxy closed for a large message",
         ConnectionBusy => "NOTIFYs refused for the queue of a connection",
         SiteQuiet => "sites that only sent keep-alives at the end",
     }

@@ -37,7 +37,7 @@ pub enum FlowFault {
     SlowConnection,
     /// The proxy closes its connection, and opens another one.
     ProxyRestart,
-    /// The proxy closes its connection at a large message.
+    /// The proxy would close its connection at a large message.
     SmallBuffer,
     /// A balancer sends the phones to the other dispatcher, while their own runs on or is lost.
     Rebalanced,

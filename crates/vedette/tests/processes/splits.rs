@@ -121,7 +121,7 @@ fn the_quota_of_an_account_counts_its_subscriptions_in_all_groups() {
     let (_, mut first, dialog) = subscribe("alice");
     cluster.ctl(&["group", "split"]);
 
-    let statuses = ["carol", "dave", "erin", "carol", "dave", "erin"].map(|user| subscribe(user).0);
+    let statuses = ["carol", "dave", "erin", "frank", "grace", "heidi"].map(|user| subscribe(user).0);
 
     assert_eq!(statuses, [200, 200, 200, 480, 480, 480].map(Some));
     assert!(!column(&cluster.ctl(&["group"]), "subscriptions").contains(&0));
@@ -131,7 +131,7 @@ fn the_quota_of_an_account_counts_its_subscriptions_in_all_groups() {
     cluster.until_all_have_applied();
     std::thread::scope(|scope| {
         let splits = scope.spawn(|| ["1", "2"].map(|group| cluster.ctl(&["group", "split", group])));
-        for user in ["alice", "carol", "dave", "erin"].iter().cycle().take_while(|_| !splits.is_finished()) {
+        for user in ["frank", "grace", "heidi", "ivan"].iter().cycle().take_while(|_| !splits.is_finished()) {
             let mut bob = Phone::new("bob", cluster.sip());
             bob.stop_repeating();
             let (answer, _) = bob.subscribe(user);

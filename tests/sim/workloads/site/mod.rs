@@ -226,10 +226,10 @@ impl World {
         if !flow.transport.reliable() {
             return self.seen.count(Seen::FragmentsDropped);
         }
-        self.seen.count(Seen::BufferOverrun);
-        self.disconnect_proxy();
-        let delay = self.rng.between(50, 500);
-        self.after(delay, World::reconnect_proxy);
+        self.violated(
+            Rule::ConnectionIsKept,
+            "a message is too large for the buffer of the proxy, which closes its connection".into(),
+        );
     }
 
     fn site_receives(&mut self, dispatcher: usize, flow: Flow, message: &Message) {

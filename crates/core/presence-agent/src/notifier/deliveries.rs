@@ -517,7 +517,9 @@ impl Deliveries {
     /// Describes the last NOTIFY for operators; `None` if this node does not own the subscription.
     pub fn last_notify(&self, id: SubscriptionId) -> Option<String> {
         let delivery = self.owned.get(&id)?;
+        let list_size = delivery.in_flight.as_ref().map_or(0, |sent| sent.list_size);
         Some(match delivery.failures.as_deref() {
+            _ if list_size > 0 => format!("waits for an answer, {list_size} bytes"),
             _ if delivery.in_flight.is_some() => "waits for an answer".to_owned(),
             Some(Failures { count: 1, status, .. }) => format!("failed with {status}"),
             Some(Failures { count: count @ 2.., status, .. }) => {

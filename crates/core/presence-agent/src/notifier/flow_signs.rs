@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
 use sip::FlowToken;
 use sip::control::{FlowReport, FlowSign};
 
-use super::flows::FlowId;
+use super::flows::{Evidence, FlowId};
 use super::{Notifier, NotifyTarget};
 use crate::context::{AgentOutput, Context};
 use crate::mutants::{Mutant, broken};
@@ -18,6 +19,9 @@ use crate::values::next_hop::NextHop;
 /// The flows to probe, by their dispatchers.
 #[derive(Debug, Default)]
 pub(super) struct WantedProbes(BTreeMap<SocketAddr, BTreeSet<FlowToken>>);
+
+/// The age of a NOTIFY up to which the answer to a probe shows that the line was up when the NOTIFY was lost. The probe leaves after 1.5 s.
+const PROBED_IN_TIME: Duration = Duration::from_secs(3);
 
 impl Notifier {
     /// Handles the signs of one way (see [`FlowToken::way`]). A proxy has thousands of flows and of signs, so its flows are not read for
@@ -102,9 +106,9 @@ impl Notifier {
     }
 
     /// Lowers the size of the flow's messages, because the NOTIFY in flight has not arrived.
-    pub(super) fn lower_size(&mut self, cx: &Context<'_>, id: SubscriptionId) {
+    pub(super) fn lower_size(&mut self, cx: &Context<'_>, id: SubscriptionId, evidence: Evidence) {
         if let Some(sent) = self.deliveries.in_flight(id) {
-            self.sizes.lower(sent.flow, sent.list_size, cx.now.monotonic);
+            self.sizes.lower(sent.flow, sent.list_size, evidence, cx.now.monotonic);
         }
     }
 
@@ -121,7 +125,11 @@ impl Notifier {
 
     fn try_after_probe(&mut self, cx: &mut Context<'_>, flows: RangeInclusive<FlowId>) {
         for id in self.deliveries.try_early(flows) {
-            if self.may_be_too_large(cx, id) {
+            let age = self
+                .deliveries
+                .in_flight(id)
+                .and_then(|sent| self.clients.age(&sent.branch, cx.now.monotonic));
+            if age.is_some_and(|age| age <= PROBED_IN_TIME) && self.may_be_too_large(cx, id) {
                 self.send_smaller(cx, id);
             } else {
                 self.retransmit(id);
@@ -131,7 +139,9 @@ impl Notifier {
 
     fn may_be_too_large(&self, cx: &Context<'_>, id: SubscriptionId) -> bool {
         let sent = self.deliveries.in_flight(id);
-        sent.is_some_and(|sent| self.sizes.may_lower(sent.flow, sent.list_size, cx.now.monotonic))
+        sent.is_some_and(|sent| {
+            self.sizes.may_lower(sent.flow, sent.list_size, Evidence::Size, cx.now.monotonic)
+        })
     }
 
     fn send_smaller(&mut self, cx: &mut Context<'_>, id: SubscriptionId) {
@@ -139,7 +149,7 @@ impl Notifier {
             cx.shard.subscription(id),
             "Only small messages reach the phone, so the list travels in smaller parts"
         );
-        self.lower_size(cx, id);
+        self.lower_size(cx, id, Evidence::Size);
         self.replace_notify(cx, id);
     }
 
@@ -152,7 +162,7 @@ impl Notifier {
 
     fn give_up_with_connection(&mut self, cx: &mut Context<'_>, id: SubscriptionId) {
         // The peer may have closed the connection for the size of this NOTIFY.
-        self.lower_size(cx, id);
+        self.lower_size(cx, id, Evidence::Silence);
         if let Some(target) = self.abandon(id) {
             self.handle_notify_result(cx, target, 430, None);
         }

@@ -32,7 +32,7 @@ use deliveries::Deliveries;
 use document_kinds::DocumentKind;
 use entry_times::EntryTimes;
 use flow_signs::WantedProbes;
-use flows::SizeLimits;
+use flows::{Evidence, SizeLimits};
 use leftovers::Leftovers;
 use lists::Lists;
 use pacing::Pacing;
@@ -584,11 +584,14 @@ impl Notifier {
         // refused would wake each other without end.
         let flow = self.deliveries.in_flight(id).map(|sent| sent.flow);
         let opened = flow.filter(|_| matches!(disposition, Disposition::Delivered | Disposition::Unknown));
-        if matches!(status, 400 | 408 | 413 | 513) {
-            self.lower_size(cx, id);
-        }
-        if matches!(status, 413 | 513) {
-            self.take_back(id);
+        match status {
+            // Some phones answer 400 to a message that they have truncated.
+            400 | 408 => self.lower_size(cx, id, Evidence::Silence),
+            413 | 513 => {
+                self.lower_size(cx, id, Evidence::Size);
+                self.take_back(id);
+            }
+            _ => {}
         }
         if let Some(flow) = opened {
             self.deliveries.closed.remove(flow, id);

@@ -18,6 +18,8 @@ pub struct Notification<'a> {
     pub boundary: &'a str,
     /// liblinphone 5.1 compares Content-ID with `cid` as it is, and finds no part in angle brackets.
     pub has_bare_ids: bool,
+    /// Headers that repeat a default are left out.
+    pub is_brief: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -57,7 +59,7 @@ impl Notification<'_> {
         resources.iter().enumerate().for_each(|(number, resource)| resource.write(number, &mut page));
         page.markup("</list>\n");
 
-        let mut body = Multipart::new(self.boundary, self.has_bare_ids);
+        let mut body = Multipart::new(self.boundary, self.has_bare_ids, self.is_brief);
         body.add(ROOT_ID, CONTENT_TYPE, &[page.into_text().as_bytes()]);
         for (number, resource) in resources.iter().enumerate() {
             let Some(Instance::Active { document, content_type, version }) = resource.instance else {
@@ -155,7 +157,14 @@ mod tests {
             Resource { uri: "sip:c@x", name: "", instance: Some(Instance::Terminated("noresource")) },
         ];
         let boundary = "0123456789abcdef";
-        let list = Notification { uri: "sip:l@x", version: 0, is_full: true, boundary, has_bare_ids: false };
+        let list = Notification {
+            uri: "sip:l@x",
+            version: 0,
+            is_full: true,
+            boundary,
+            has_bare_ids: false,
+            is_brief: false,
+        };
 
         let text = String::from_utf8(list.write(&resources).1).unwrap();
 

@@ -12,6 +12,7 @@ pub use updates::{Previous, merge, published};
 
 use super::lexis::{escape_attribute, escape_text};
 use super::markup::{Markup, Node};
+use super::page::Page;
 use super::{BadDocument, DocumentLimits, quotable, xml};
 
 /// A parsed document.
@@ -235,6 +236,28 @@ pub fn write(entity: &str, dialogs: &[CallDialog<'_>]) -> (Bytes, usize) {
 pub fn is_idle(document: &[u8]) -> bool {
     let info = DialogInfo::parse(document, &DocumentLimits::COMPOSED);
     info.is_ok_and(|info| info.dialogs().all(|dialog| dialog.state == DialogState::Terminated))
+}
+
+/// Returns a composed document with only what lights the lamp: the id, the direction and the state of each dialog. The root element stays as
+/// it is, and so does the place of the version.
+pub fn states_only(lamp: &[u8]) -> Option<Bytes> {
+    let markup = xml::read(lamp, &DocumentLimits::COMPOSED).ok()?;
+    let root = markup.root();
+    let mut dialogs = Page::default();
+    for dialog in root.children() {
+        let state = dialog.children().find(|child| child.local() == "state")?;
+        dialogs.markup("<dialog");
+        for name in ["id", "direction"] {
+            if let Some(value) = dialog.attribute(name) {
+                dialogs.attribute(name, &value);
+            }
+        }
+        dialogs.markup(">");
+        dialogs.unless_empty("state", &state.text()?);
+        dialogs.markup("</dialog>");
+    }
+    let inner = root.inner_span();
+    Some([&lamp[..inner.start], dialogs.into_text().as_bytes(), &lamp[inner.end..]].concat().into())
 }
 
 /// Narrows the composed document `lamp` to one dialog, of which the first of `reports` that has it gives the state. The result is as

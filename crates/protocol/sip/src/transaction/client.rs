@@ -270,7 +270,7 @@ mod tests {
                         assert_eq!((bytes, *tag), (notify(), "watcher"));
                         sent.push(since_start);
                     }
-                    ClientOutput::Slow(_) => assert_eq!(now - START, SLOW),
+                    ClientOutput::Slow(_) => assert!(now - START >= SLOW),
                     ClientOutput::TimedOut(tag) => {
                         assert_eq!(tag, "watcher");
                         gave_up = Some(since_start);

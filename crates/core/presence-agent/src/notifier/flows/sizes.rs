@@ -19,12 +19,23 @@ pub(crate) struct MessageSizes {
     pub max: usize,
 }
 
+/// How certain it is that a message has failed for its size.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Evidence {
+    /// The line may have been down.
+    Silence,
+    /// The message was refused for its size, or a probe right behind it was answered.
+    Size,
+}
+
 /// The sizes before any failure. pjsip and many phones accept 4,000 bytes over UDP. Kamailio closes a connection after 16 KiB.
 const CAUTIOUS: MessageSizes = MessageSizes { usual: 4_000, max: 16_000 };
 /// The same over a connection that ends at the phone. Dispatchers accept 60 KiB.
 const DIRECT: MessageSizes = MessageSizes { usual: 33_000, max: 59_000 };
 /// A message of this size needs no fragments (RFC 3261 section 18.1.1).
 const SMALL: usize = 1_300;
+/// The limit after even one entry of a list has failed for its size. Lamps then travel without the details of their calls.
+const BRIEF: usize = SMALL - 1;
 /// After this time larger messages are tried again.
 const REMEMBERED: Duration = Duration::from_secs(3_600);
 const MAX_LIMITS: usize = 65_536;
@@ -32,6 +43,12 @@ const MAX_LIMITS: usize = 65_536;
 impl Default for SizeLimits {
     fn default() -> SizeLimits {
         SizeLimits(Cache::new(MAX_LIMITS))
+    }
+}
+
+impl MessageSizes {
+    pub fn is_brief(self) -> bool {
+        self.max == BRIEF
     }
 }
 
@@ -44,15 +61,22 @@ impl SizeLimits {
     }
 
     /// Returns whether the failure of a message of this size would lower the limit.
-    pub fn may_lower(&self, flow: FlowId, size: usize, now: Instant) -> bool {
-        size > SMALL && quarter(size) < self.learnt(flow, now)
+    pub fn may_lower(&self, flow: FlowId, size: usize, evidence: Evidence, now: Instant) -> bool {
+        self.lowered(flow, size, evidence, now).is_some()
     }
 
     /// Records that a message has not reached the phone.
-    pub fn lower(&mut self, flow: FlowId, size: usize, now: Instant) {
-        if self.may_lower(flow, size, now) {
-            self.0.insert(phone(flow), (quarter(size), now));
+    pub fn lower(&mut self, flow: FlowId, size: usize, evidence: Evidence, now: Instant) {
+        if let Some(limit) = self.lowered(flow, size, evidence, now) {
+            self.0.insert(phone(flow), (limit, now));
         }
+    }
+
+    fn lowered(&self, flow: FlowId, size: usize, evidence: Evidence, now: Instant) -> Option<usize> {
+        let learnt = self.learnt(flow, now);
+        // A phone may need the details of a call to pick it up, so an outage must not take them away.
+        let limit = if learnt == SMALL && evidence == Evidence::Size { BRIEF } else { (size / 4).max(SMALL) };
+        (size > SMALL && limit < learnt).then_some(limit)
     }
 
     fn learnt(&self, flow: FlowId, now: Instant) -> usize {
@@ -61,10 +85,6 @@ impl SizeLimits {
             .filter(|(_, at)| now - *at < REMEMBERED)
             .map_or(usize::MAX, |(size, _)| *size)
     }
-}
-
-fn quarter(size: usize) -> usize {
-    (size / 4).max(SMALL)
 }
 
 /// The limit of a phone outlasts its connection and its Contact, because the large message may have closed the connection.
@@ -83,10 +103,10 @@ mod tests {
     fn after_a_failure_a_phone_gets_messages_without_fragments_for_an_hour() {
         let mut limits = SizeLimits::default();
 
-        limits.lower(DESK, 2_306, NOW);
+        limits.lower(DESK, 2_306, Evidence::Size, NOW);
 
         assert_eq!(limits.of(DESK, false, NOW), MessageSizes { usual: SMALL, max: SMALL });
-        assert!(!limits.may_lower(DESK, 1_400, NOW));
+        assert!(!limits.may_lower(DESK, 1_600, Evidence::Silence, NOW));
         assert_eq!(limits.of(phone(1, 2), false, NOW).usual, 4_000);
         assert_eq!(limits.of(DESK, false, NOW + REMEMBERED).usual, 4_000);
     }
@@ -95,7 +115,7 @@ mod tests {
     fn after_one_failure_over_a_connection_no_message_has_16_kib() {
         let mut limits = SizeLimits::default();
 
-        limits.lower(DESK, DIRECT.max, NOW);
+        limits.lower(DESK, DIRECT.max, Evidence::Silence, NOW);
 
         assert_eq!(limits.of(DESK, true, NOW), MessageSizes { usual: 14_750, max: 14_750 });
     }

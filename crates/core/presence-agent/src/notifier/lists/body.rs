@@ -88,7 +88,8 @@ impl Lists {
         message: MessageSizes,
     ) -> Option<Body> {
         let list = self.lists.get_mut(&id)?;
-        let dialog = &list.subscription.dialog;
+        let subscription = list.subscription.clone();
+        let dialog = &subscription.dialog;
         // No user can write it into a document, because it is a signature.
         let seal = cx.config.secret.sign(&[b"list", dialog.local_tag().as_bytes(), &version.to_be_bytes()]);
         let boundary = sip::hex(&seal[..8]);
@@ -100,10 +101,14 @@ impl Lists {
         let mut rooms = MessageSizes { usual: room(sizes.usual), max: room(sizes.max) };
         let (choice, content_type, bytes, is_deflated) = loop {
             let choice = list.choose(rooms);
+            let is_brief = message.is_brief();
+            if is_brief && dialog.event() == package::DIALOG {
+                choice.places.iter().for_each(|place| list.drop_details(*place));
+            }
             let is_full = choice.is_full;
             let has_bare_ids = dialog.is_list_of_linphone();
             let notification =
-                Notification { uri: &uri, version, is_full, boundary: &boundary, has_bare_ids };
+                Notification { uri: &uri, version, is_full, boundary: &boundary, has_bare_ids, is_brief };
             let (content_type, bytes) = list.write(notification, &choice);
             let is_deflated = dialog.accepts_deflate() && bytes.len() >= MIN_DEFLATED;
             let bytes = if is_deflated { resource_lists::deflate(&bytes) } else { bytes };
@@ -198,6 +203,15 @@ impl List {
         let hash = placement::hash(&hashed);
         if hash != watch.sent {
             self.fresh.insert(place, Fresh { state, hash });
+        }
+    }
+
+    /// Reduces the document of a lamp to the states of its calls.
+    fn drop_details(&mut self, place: Place) {
+        if let Some(Fresh { state: WatchState::Active(shown), .. }) = self.fresh.get_mut(&place)
+            && let Some(document) = dialog_info::states_only(&shown.document)
+        {
+            Arc::make_mut(shown).document = document;
         }
     }
 
