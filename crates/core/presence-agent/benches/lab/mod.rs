@@ -13,26 +13,28 @@ const SECRET: &str = "the secret of the lab";
 pub const NOW: Now =
     Now { monotonic: Instant(0), log: Timestamp(1_000_000), unix: 1_000, lease: Instant(u64::MAX) };
 
-/// Returns the subscription of the `n`th phone, on UDP behind NAT.
+/// Returns the `n`th subscription. It is that of one of 256 phones on UDP behind NAT.
 pub fn subscribe(n: u64, presentity: &str, owner: u64) -> v1::Subscribe {
     let slot = Slot::of(&PresentityKey::restored(presentity));
+    // Each phone has one address and one user.
+    let phone = n as u8;
     let flow = FlowToken {
         transport: Transport::Udp,
         listener: ([192, 0, 2, 1], 5060).into(),
-        remote: ([198, 51, 100, n as u8], 40_000).into(),
+        remote: ([198, 51, 100, phone], 40_000).into(),
         connection: 0,
     };
     let token = flow.seal(&Secret::new(SECRET).derive("flow"));
     let route = format!("<sip:{token}@127.0.0.1:7000;transport=tcp;lr>");
     let fields = DialogFields {
         presentity,
-        watcher: &format!("watcher{n}@lab.test"),
+        watcher: &format!("watcher{phone:04}@lab.test"),
         call_id: &format!("{n:032x}@10.20.30.40"),
         remote_tag: "3735928559",
         local_tag: &format!("{slot}-{n:016x}-{n:016x}"),
-        remote_party: &format!("sip:watcher{n}@lab.test"),
+        remote_party: &format!("sip:watcher{phone:04}@lab.test"),
         local_party: &format!("sip:{presentity}"),
-        remote_target: &format!("sip:watcher{n}@10.20.30.40:5062;transport=udp"),
+        remote_target: &format!("sip:watcher{phone:04}@10.20.30.40:5062;transport=udp"),
         route_set: [&*route, "<sip:192.0.2.1:5060;lr>"].into_iter().collect(),
         shared: SHARED,
         ..DialogFields::default()
