@@ -19,8 +19,12 @@ pub(super) struct Leftovers(BTreeSet<SubscriptionId>);
 const CHECK: Duration = Duration::from_millis(600);
 
 impl Leftovers {
-    pub fn remove(&mut self, id: SubscriptionId) -> bool {
-        self.0.remove(&id)
+    pub fn has(&self, id: SubscriptionId) -> bool {
+        self.0.contains(&id)
+    }
+
+    pub fn remove(&mut self, id: SubscriptionId) {
+        self.0.remove(&id);
     }
 
     pub fn is_empty(&self) -> bool {
@@ -37,8 +41,12 @@ impl Notifier {
         self.deliveries.repeat(id, due);
     }
 
-    /// Ends the subscriptions whose check has failed.
+    /// Ends the subscriptions whose check has failed. A check lasts until that is in the log, because the command is void if the phone's
+    /// REGISTER has moved the subscription meanwhile.
     pub(super) fn end_leftovers(&mut self, cx: &mut Context<'_>) {
+        self.leftovers
+            .0
+            .retain(|id| cx.shard.subscription(*id).is_some_and(|subscription| subscription.is_live()));
         let is_leftover = |id: &SubscriptionId| {
             let waited = self
                 .deliveries
@@ -46,7 +54,7 @@ impl Notifier {
                 .and_then(|sent| self.clients.age(&sent.branch, cx.now.monotonic));
             waited.is_some_and(|waited| waited >= CHECK) || self.deliveries.has_failed(*id)
         };
-        let ended: Vec<_> = self.leftovers.0.extract_if(.., is_leftover).collect();
+        let ended: Vec<_> = self.leftovers.0.iter().copied().filter(is_leftover).collect();
         for id in ended {
             let Some(subscription) = cx.shard.subscription(id) else { continue };
             let cause = "the phone does not answer, and has subscribed to the same key again";

@@ -396,9 +396,14 @@ impl Notifier {
 
     /// Takes over every subscription owned according to the shard: after a start or a snapshot.
     pub fn scan(&mut self, cx: &mut Context<'_>) {
-        self.scan = Some(None);
+        self.restart_scan();
         self.lists.scan(cx);
         self.continue_scan(cx);
+    }
+
+    /// Counts every subscription as not scanned yet.
+    pub fn restart_scan(&mut self) {
+        self.scan = Some(None);
     }
 
     /// Lets the scan take these subscriptions before all others. A whole scan of a large group takes seconds.
@@ -597,15 +602,15 @@ impl Notifier {
             self.deliveries.closed.remove(flow, id);
             self.open_flow(flow);
         }
-        let was_checked = opened.is_some() && self.leftovers.remove(id);
         let ends = match disposition {
             Disposition::Delivered => {
+                self.leftovers.remove(id);
                 self.deliveries.delivered(id, due, now);
                 return self.lists.handle_delivered(id);
             }
             // The first NOTIFY may have overtaken the 200, so the phone does not know the dialog yet. Only a second 481 ends
             // it.
-            Disposition::Unknown if !has_ended && !was_checked && self.deliveries.is_first(id) => {
+            Disposition::Unknown if !has_ended && !self.leftovers.has(id) && self.deliveries.is_first(id) => {
                 self.deliveries.failed(id, due, Some(RETRY_AFTER_FIRST_481), now);
                 false
             }
