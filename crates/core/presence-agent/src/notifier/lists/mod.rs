@@ -65,6 +65,9 @@ const EXPANDED_PER_TICK: usize = 4_000;
 const MAX_WAIT: Duration = Duration::from_secs(2);
 /// How long the first full state after a takeover waits for the other groups. A full state clears the lamps that it lacks.
 const MAX_TAKEOVER_WAIT: Duration = Duration::from_secs(8);
+/// How long a new owner waits before it asks other groups; a lease lasts 450 ms. The former owner may still have its lease, lag in this
+/// group and not in the other, and send a newer state than the answer has. The watcher would then go back in time.
+const FORMER_LEASE: Duration = Duration::from_millis(450);
 
 #[derive(Debug)]
 struct List {
@@ -84,6 +87,8 @@ struct List {
     full_by: Option<Instant>,
     /// The end of [`MAX_TAKEOVER_WAIT`], until this owner's first NOTIFY.
     takeover_by: Option<Instant>,
+    /// The end of [`FORMER_LEASE`].
+    asks_from: Instant,
     /// Only a full state corrects what the watcher has: it has accepted none from this owner, or entries were removed.
     needs_full: bool,
     /// The last NOTIFY was not accepted, so a partial state may skip a version (RFC 4662 section 4.6).
@@ -202,7 +207,11 @@ impl Lists {
         let Some(list) = self.lists.get_mut(&id) else {
             let takeover_by = (subscription.epoch > 1).then(|| cx.now.monotonic + MAX_TAKEOVER_WAIT);
             self.timers.extend(takeover_by.map(|by| (by, id)));
-            self.lists.insert(id, List { takeover_by, ..List::new(subscription.clone(), first_version) });
+            let asks_from = takeover_by.map_or(Instant(0), |_| cx.now.monotonic + FORMER_LEASE);
+            self.lists.insert(
+                id,
+                List { takeover_by, asks_from, ..List::new(subscription.clone(), first_version) },
+            );
             return self.expand(cx, id);
         };
         let before = std::mem::replace(&mut list.subscription, subscription.clone());
@@ -326,6 +335,9 @@ impl Lists {
                 let state =
                     watch::state(cx, &list.subscription.dialog, &list.addresses, main.as_str(), billing);
                 list.set_state(place, state);
+            } else if cx.now.monotonic < list.asks_from {
+                list.stale.insert(place);
+                self.timers.insert((list.asks_from, id));
             } else {
                 list.awaited.insert(place);
                 elsewhere.push((place, main, billing));
@@ -432,6 +444,7 @@ impl List {
             fresh: BTreeMap::new(),
             full_by: None,
             takeover_by: None,
+            asks_from: Instant(0),
             needs_full: true,
             has_version_gap: false,
             has_lost_entries: false,
