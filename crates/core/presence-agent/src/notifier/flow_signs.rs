@@ -150,6 +150,10 @@ impl Notifier {
             "Only small messages reach the phone, so the list travels in smaller parts"
         );
         self.lower_size(cx, id, Evidence::Size);
+        // The smaller message may be too large as well, and then needs a probe of its own.
+        if let Some(flow) = self.deliveries.in_flight(id).map(|sent| sent.flow) {
+            self.deliveries.closed.allow_early_try(flow);
+        }
         self.replace_notify(cx, id);
     }
 

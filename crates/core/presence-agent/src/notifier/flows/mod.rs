@@ -147,6 +147,12 @@ impl ClosedFlows {
         }
     }
 
+    pub fn allow_early_try(&mut self, flow: FlowId) {
+        if let Some(closed) = self.flows.get_mut(&flow) {
+            closed.was_tried_early = false;
+        }
+    }
+
     pub fn may_try_early(&self, flows: RangeInclusive<FlowId>) -> bool {
         self.flows.range(flows).any(|(_, closed)| !closed.was_tried_early)
     }
