@@ -269,6 +269,9 @@ impl<K: Clone + Ord> Subscriber<K> {
                 // A pass leaves out the subscriptions with an open transaction.
                 server.needs_pass |= wanted.sent_at < server.doubted_at;
                 wanted.confirmed_at = wanted.sent_at;
+                if wanted.active_since.is_some_and(|since| since < wanted.sent_at) {
+                    server.refreshed_at = server.refreshed_at.max(Some(wanted.sent_at));
+                }
                 wanted.refresh_at = refresh_time(granted, now);
                 let due = if wanted.awaits_notify {
                     wanted.refresh_at.min(now + NOTIFY_WAIT)

@@ -95,22 +95,24 @@ impl<K: Clone + Ord> Subscriber<K> {
             return;
         };
         server.next_check = now + CHECK;
+        let refreshed_at = server.refreshed_at;
         let links: Vec<_> =
             self.links_at(name).filter(|(_, link)| !link.is_removed && link.can_send()).collect();
         let mut requests = links.iter().filter_map(|(_, link)| link.next_request(now));
         if self.is_under_test(name) || requests.any(|(priority, ..)| priority != Priority::Spare) {
             return;
         }
-        let next_in_turn = |fits: fn(&Wanted<K>) -> bool| {
+        let next_in_turn = |fits: &dyn Fn(&Wanted<K>) -> bool| {
             let first = |link: &Link| {
                 link.due.iter().copied().find(|(_, number)| self.subscriptions.get(number).is_some_and(fits))
             };
             links.iter().filter_map(|(_, link)| first(link)).min()
         };
-        let refreshed = next_in_turn(|wanted| {
-            wanted.is_settled() && wanted.dialog.as_ref().is_some_and(RemoteDialog::shows_restart)
+        let refreshed = next_in_turn(&|wanted| {
+            let is_old = refreshed_at.is_none() || wanted.active_since <= refreshed_at;
+            is_old && wanted.is_settled() && wanted.dialog.as_ref().is_some_and(RemoteDialog::shows_restart)
         })
-        .or_else(|| next_in_turn(Wanted::is_settled));
+        .or_else(|| next_in_turn(&Wanted::is_settled));
         let probed =
             links.iter().min_by_key(|(_, link)| link.login != Login::Free).map(|&(name, _)| name.clone());
         if let Some((_, number)) = refreshed {

@@ -22,6 +22,8 @@ pub(super) struct SharedServer {
     /// The connection of each dispatcher to the server, as of its last response.
     pub connections: BTreeMap<SocketAddr, u64>,
     pub next_check: Instant,
+    /// When the last refresh that got a 2xx was sent. A later dialog may have begun after a restart, and so cannot show that restart.
+    pub refreshed_at: Option<Instant>,
     /// The last sign that dialogs or their NOTIFYs may be lost. A *pass* refreshes the dialogs that were confirmed before.
     pub doubted_at: Instant,
     pub needs_pass: bool,
