@@ -225,12 +225,22 @@ fn an_agent_without_the_catalogue_rejects_no_watcher() {
     assert_eq!(run.violation.map(|violation| violation.to_string()), None);
 }
 
-/// In this seed an owner restores a snapshot with a new epoch, and the presentity changes before the scan has ended.
+/// In this seed the PBX restarts, the first check after that gets no answer, and only dialogs from after the restart have versions.
 #[test]
-fn a_notify_directly_after_a_snapshot_has_a_cseq_of_the_new_epoch() {
-    let run = world::run(558, Options::default());
+fn a_restart_of_the_pbx_is_found_by_a_dialog_from_before_it() {
+    let run = world::run(3611, Options::default());
 
     assert_eq!(run.violation.map(|violation| violation.to_string()), None);
+}
+
+/// In these seeds an owner restores a snapshot with a new epoch, and a NOTIFY is due before the scan has ended, or before it has begun.
+#[test]
+fn a_notify_directly_after_a_snapshot_has_a_cseq_of_the_new_epoch() {
+    for seed in [558, 3494] {
+        let run = world::run(seed, Options::default());
+
+        assert_eq!(run.violation.map(|violation| violation.to_string()), None, "seed {seed}");
+    }
 }
 
 #[test]

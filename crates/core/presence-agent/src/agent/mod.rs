@@ -359,9 +359,14 @@ impl Agent {
         if !self.status.booted && !broken(Mutant::EarlierReportsIgnored) {
             self.notifier.rechecks_mut().report(&Invalidated::All, now.monotonic);
         }
+        let is_scanned = !(self.status.booted && broken(Mutant::SnapshotUnscanned));
+        // The next steps may send NOTIFYs, and the snapshot may have raised their epochs.
+        if self.status.booted && is_scanned {
+            self.notifier.restart_scan();
+        }
         self.jobs.restart(&mut context!(self, now));
         self.follow_moved(now);
-        if !(self.status.booted && broken(Mutant::SnapshotUnscanned)) {
+        if is_scanned {
             // A snapshot has no effects, so only a scan finds the NOTIFYs that the skipped entries have made due.
             self.follow_boot(now);
             self.finish_input(now);
