@@ -252,11 +252,8 @@ impl Proxy {
         network: &mut dyn Network,
     ) {
         // The connection may have stood in for one that a proxy had closed.
-        if unsent.is_none() {
-            let flow =
-                Flow { transport: target.transport, listener: 0, remote: target.address, connection: 0 };
-            self.presence.record_disconnected(&flow, now);
-        }
+        let flow = Flow { transport: target.transport, listener: 0, remote: target.address, connection: 0 };
+        self.presence.record_disconnected(&flow, now);
         let cx = &mut Context { presence: &mut self.presence, now, network };
         self.pbxs.handle_connection_ended(target, unsent, cx);
     }
