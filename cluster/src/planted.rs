@@ -51,7 +51,7 @@ pub enum Planted {
     LongerLogIgnored,
     /// A leader does not send records again that a member has lost.
     OlderDiskStaysBehind,
-    /// A node reports every replica as current.
+    /// A node reports every replica as current, and every member as reached.
     ReplicasNeverLag,
     /// A leader reports a replica as behind although it has caught up.
     LagNeverEnds,

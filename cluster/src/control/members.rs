@@ -19,6 +19,7 @@ use crate::membership::discovery_client::DiscoveryClient;
 use crate::membership::local_node::LocalNode;
 use crate::membership::member_changes::{MemberAction, NotChanged, PendingRemovals, decide};
 use crate::membership::node_info::answer_by;
+use crate::planted::Planted;
 use crate::raft::group::RaftGroup;
 use crate::raft::replication::GroupReplication;
 
@@ -138,7 +139,9 @@ impl Members {
     /// Sends no requests.
     pub fn progress(&self) -> NodeProgress {
         let groups = self.groups.all();
-        let Some(any) = groups.first() else { return NodeProgress::default() };
+        let Some(any) = groups.first().filter(|_| !Planted::ReplicasNeverLag.is_on()) else {
+            return NodeProgress::default();
+        };
         NodeProgress {
             sync: any.own_speed().sync,
             cannot_reach: any.speeds().unreached_by(any.node()),
