@@ -30,6 +30,7 @@ use crate::world::World;
 pub struct Dispatcher {
     proxy: Proxy,
     pub is_running: bool,
+    pub started_at: u64,
     pub local: Arc<LocalAddresses>,
     /// The open connection to each manager.
     pub links: [Option<LinkId>; MAX_NODES],
@@ -87,6 +88,7 @@ impl Dispatcher {
         let mut dispatcher = Dispatcher {
             proxy,
             is_running: true,
+            started_at: 0,
             local,
             links: Default::default(),
             topology: Arc::default(),
@@ -259,6 +261,7 @@ impl World {
             listeners: listeners.present.iter().map(SocketAddr::to_string).collect(),
             absent_listeners: listeners.absent.iter().map(SocketAddr::to_string).collect(),
             outcomes: Some(self.outcomes(dispatcher)),
+            uptime: Duration::from_millis(self.now - self.dispatchers[dispatcher].started_at),
             ..ProcessContact::default()
         };
         let manager = &mut self.managers[node];

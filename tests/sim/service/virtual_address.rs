@@ -23,6 +23,7 @@ impl World {
         self.trace(|| format!("dispatcher {number} returns without the address"));
         self.seen.count(Seen::ReturnedWithoutAddress);
         self.dispatchers[number] = Dispatcher::new(number, self.shape, &self.topology);
+        self.dispatchers[number].started_at = self.now;
         self.dispatchers[number].local.set_present(0, false);
     }
 

@@ -161,6 +161,7 @@ fn sighting(role: ProcessRole, process: &v1::ObservedProcess) -> ProcessSighting
             absent_listeners,
             outcomes: outcomes.map(Into::into),
             has_refused_settings,
+            uptime: Duration::ZERO,
         },
         silent_for: Duration::from_millis(silent_ms),
         connected_for: Duration::from_millis(connected_ms),

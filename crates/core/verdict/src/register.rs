@@ -15,6 +15,8 @@ const MAX_ADDRESS_MOVE: Duration = Duration::from_secs(4);
 const FORGET_AFTER: Duration = Duration::from_secs(3_600);
 const MAX_PROCESSES: usize = 1_024;
 const MAX_ANNOUNCEMENT_BYTES: usize = 320;
+/// Begins the word of an announcement that has the uptime.
+const UPTIME_MS: &str = "up-ms=";
 /// The last word of an announcement after a refused reload.
 const REFUSED_SETTINGS: &str = "refused-settings";
 
@@ -22,7 +24,6 @@ const REFUSED_SETTINGS: &str = "refused-settings";
 #[derive(Clone, Debug, Default)]
 pub struct ProcessRegister {
     entries: BTreeMap<(ProcessRole, String), Entry>,
-    first_contact: Option<Duration>,
 }
 
 /// What a process reports with each ping or probe.
@@ -41,6 +42,8 @@ pub struct ProcessContact {
     pub outcomes: Option<RequestOutcomes>,
     /// The process has refused its changed settings, and runs with the former ones.
     pub has_refused_settings: bool,
+    /// The time since the start of the process. Zero before version 0.5.0, and in the report of a manager.
+    pub uptime: Duration,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -63,7 +66,7 @@ struct Entry {
     contact: ProcessContact,
     connected_since: Duration,
     last_seen: Duration,
-    /// The first contact; `None` if this process is not new, or has replaced another process.
+    /// The first known start; `None` if this process is older than the register, or has replaced another process.
     new_since: Option<Duration>,
     /// The absent listeners that the process had within `MAX_ADDRESS_MOVE`, each with the last contact at which it had the listener.
     moving: BTreeMap<String, Duration>,
@@ -73,10 +76,9 @@ impl ProcessRegister {
     /// Records a contact. Returns false if the register was full, and has dropped the process with the oldest contact.
     pub fn record(&mut self, contact: ProcessContact, now: Duration) -> bool {
         let key = (contact.role, contact.name.clone());
-        // To a manager that has just started, the processes that have long been running appear one after the other.
-        let is_new = now > *self.first_contact.get_or_insert(now) + MAX_SILENCE;
         let known = self.entries.get(&key);
-        let new_since = known.map_or(is_new.then_some(now), |known| known.new_since);
+        // The first contact is not the start. A new manager may meet an old process late, and would take it for a replacement.
+        let new_since = known.map_or(now.checked_sub(contact.uptime), |known| known.new_since);
         let connected = known.filter(|known| known.silent_for(now) <= MAX_SILENCE);
         let connected_since = connected.map_or(now, |known| known.connected_since);
         // The first contacts after a break may have waited in a queue, and then they report a loss of long ago.
@@ -141,10 +143,16 @@ impl ProcessContact {
     /// The header with the result of [`ProcessRegister::dispatchers`], in a provisional response to a ping.
     pub const DISPATCHERS_HEADER: &str = "vedette-dispatchers";
 
-    /// Returns the announcement of a process of this build, such as `0.4.0 running 10.0.0.1:7000`.
-    pub fn announcement(name: &str, is_leaving: bool, has_refused_settings: bool) -> String {
+    /// Returns the announcement of a process of this build, such as `0.5.0 running 10.0.0.1:7000 up-ms=2500`.
+    pub fn announcement(
+        name: &str,
+        uptime: Duration,
+        is_leaving: bool,
+        has_refused_settings: bool,
+    ) -> String {
         let state = if is_leaving { "leaving" } else { "running" };
-        let mut words = vec![env!("CARGO_PKG_VERSION"), state, name];
+        let uptime = format!("{UPTIME_MS}{}", uptime.as_millis());
+        let mut words = vec![env!("CARGO_PKG_VERSION"), state, name, &uptime];
         if has_refused_settings {
             words.push(REFUSED_SETTINGS);
         }
@@ -164,6 +172,7 @@ impl ProcessContact {
         let version = words.next()?.to_owned();
         let is_leaving = words.next()? == "leaving";
         let name = words.next()?.to_owned();
+        let uptime = words.clone().find_map(|word| word.strip_prefix(UPTIME_MS)?.parse().ok());
         let has_refused_settings = words.any(|word| word == REFUSED_SETTINGS);
         Some(ProcessContact {
             role,
@@ -171,6 +180,7 @@ impl ProcessContact {
             version,
             is_leaving,
             has_refused_settings,
+            uptime: Duration::from_millis(uptime.unwrap_or(0)),
             ..ProcessContact::default()
         })
     }
@@ -232,9 +242,11 @@ mod tests {
     #[test]
     fn a_new_process_replaces_one_failed_process_and_an_older_process_replaces_none() {
         let mut register = ProcessRegister::default();
-        for (name, second) in [("a", 0), ("b", 0), ("old", 1), ("old", 10)] {
-            register.record(contact(name), Duration::from_secs(second));
+        for name in ["a", "b"] {
+            register.record(contact(name), Duration::from_secs(2));
         }
+        let met_late = ProcessContact { uptime: Duration::from_secs(9), ..contact("old") };
+        register.record(met_late, Duration::from_secs(10));
         assert_eq!(failed(&mut register, 10), ["a", "b"]);
 
         register.record(contact("new"), Duration::from_secs(11));
@@ -292,10 +304,17 @@ mod tests {
     fn an_announcement_is_read_as_it_is_written() {
         let read = |text: &str| ProcessContact::announced(ProcessRole::Dispatcher, text.as_bytes());
         let version = env!("CARGO_PKG_VERSION").to_owned();
+        let uptime = Duration::from_millis(2_500);
 
         assert_eq!(
-            read(&ProcessContact::announcement("a:1", true, true)),
-            Some(ProcessContact { version, is_leaving: true, has_refused_settings: true, ..contact("a:1") })
+            read(&ProcessContact::announcement("a:1", uptime, true, true)),
+            Some(ProcessContact {
+                version,
+                uptime,
+                is_leaving: true,
+                has_refused_settings: true,
+                ..contact("a:1")
+            })
         );
         assert_eq!(read("0.4.0 running"), None);
         assert_eq!(read(&"a ".repeat(500)), None);

@@ -207,7 +207,9 @@ fn ping_request(link: &Link, manager: SocketAddr, receiver: &Receiver) -> Bytes 
     let Ok(message) = Message::parse(ping.clone(), &MessageLimits::default()) else { return ping };
     let name = receiver.local.inner().to_string();
     let has_refused_settings = receiver.has_refused_settings.load(Ordering::Relaxed);
-    let announcement = ProcessContact::announcement(&name, receiver.is_leaving(), has_refused_settings);
+    let uptime = receiver.started.elapsed();
+    let announcement =
+        ProcessContact::announcement(&name, uptime, receiver.is_leaving(), has_refused_settings);
     Edit::new(&message)
         .append(ProcessContact::HEADER, announcement)
         .append(RequestOutcomes::HEADER, outcomes::recent(receiver).header())

@@ -76,6 +76,7 @@ fn process(sighting: ProcessSighting) -> ObservedProcess {
         outcomes,
         has_refused_settings,
         role: _,
+        uptime: _,
     } = sighting.contact;
     let silent_ms = milliseconds(sighting.silent_for);
     let connected_ms = milliseconds(sighting.connected_for);

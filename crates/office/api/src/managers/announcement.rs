@@ -19,7 +19,8 @@ pub fn server_name(listen: SocketAddr) -> Option<String> {
 
 pub(super) fn metadata(name: &str, is_leaving: bool, has_refused_settings: bool) -> MetadataMap {
     let mut metadata = MetadataMap::new();
-    if let Ok(value) = ProcessContact::announcement(name, is_leaving, has_refused_settings).parse() {
+    let uptime = runtime::started().elapsed();
+    if let Ok(value) = ProcessContact::announcement(name, uptime, is_leaving, has_refused_settings).parse() {
         metadata.insert(ProcessContact::HEADER, value);
     }
     metadata
