@@ -189,10 +189,20 @@ fn a_register_brings_the_notifies_that_wait_behind_a_proxy() {
     assert_right_lamps(2120, FlowFault::LineDown, Access::Proxy);
 }
 
-/// In this seed a key could take the room that the leftover of another key has freed.
+/// In these seeds a key could take the room that the leftover of another key has freed.
 #[test]
 fn a_phone_that_subscribes_key_by_key_after_a_reboot_gets_all_keys_at_its_quota() {
-    assert_right_lamps(200, FlowFault::Reboot, Access::Udp);
+    for seed in [200, 2450] {
+        assert_right_lamps(seed, FlowFault::Reboot, Access::Udp);
+    }
+}
+
+/// In this seed a manager joins while one dispatcher is cut off, and meets that dispatcher after the death of the other.
+#[test]
+fn a_dispatcher_that_a_new_manager_meets_late_replaces_no_dead_dispatcher() {
+    let run = world::run(12191, Options::default());
+
+    assert_eq!(run.violation.map(|violation| violation.to_string()), None);
 }
 
 /// In this seed the first change after the restart follows the phone's keep-alive.

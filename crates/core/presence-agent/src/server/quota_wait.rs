@@ -1,9 +1,9 @@
 //! Lets a SUBSCRIBE wait that the quota of its account refuses, while the owners check whether a restart of the phone has left its earlier
 //! subscription behind (`notifier::leftovers`). Phones try a refused key again only after minutes, or never.
 //!
-//! A phone that repeats its own subscription gets only half of the quota at first, so that the check also happens while there is room.
-//! Otherwise the key would take the room that the leftover of another key has freed. That other key would then be refused, and would have
-//! no leftover to check.
+//! A phone that repeats its own subscription skips the check only while the quota has room for all keys of a phone. Otherwise the key
+//! would take the room that the leftover of another key has freed. That other key would then be refused, and would have no leftover to
+//! check.
 
 use std::time::Duration;
 
@@ -30,6 +30,8 @@ struct WaitingSubscribe {
 
 /// With the delay of a tick this is less than the time after which a dispatcher tries the next manager.
 const MAX_WAIT: Duration = Duration::from_millis(850);
+/// More keys than a phone with all its expansion modules has.
+const MAX_KEYS: u32 = 500;
 
 impl QuotaWait {
     pub fn is_empty(&self) -> bool {
@@ -45,7 +47,8 @@ pub(super) fn quota_for(shard: &Shard, subscribe: &SubscribeRequest) -> u32 {
         [only] => shard.subscription(only).is_some_and(|earlier| subscribe.has_host_of(&earlier.dialog)),
         _ => false,
     };
-    if is_of_same_phone && !subscribe.was_over_quota { quota.div_ceil(2) } else { quota }
+    // The least quota is 1, because 0 means "no limit".
+    if is_of_same_phone && !subscribe.was_over_quota { quota.saturating_sub(MAX_KEYS).max(1) } else { quota }
 }
 
 fn earlier_of(shard: &Shard, subscribe: &SubscribeRequest) -> Vec<SubscriptionId> {
