@@ -17,7 +17,7 @@ from pathlib import Path
 from statistics import median
 
 import kernel_counters
-from compared_servers import GENERATOR_CORE, SERVER_CORE, Failure, Lab, Server
+from compared_servers import GENERATOR_CORE, PASSWORD, SERVER_CORE, Failure, Lab, Server
 
 AT_ONCE = os.environ.get("AT_ONCE") == "1"
 # The time after a start in which an idle cluster still elects and moves leaders.
@@ -40,6 +40,9 @@ FIGURES = {
     "wakeups_per_s": "wake-ups per second",
     "system_calls_per_s": "system calls per second",
     "lamp_p99_ms": "lamp p99, ms",
+    "memory_mib": "memory, MiB",
+    "all_lamps_right_s": "until every lamp is right, s",
+    "publish_to_last_notify_p50_ms": "until the last lamp, ms",
 }
 
 
@@ -73,10 +76,28 @@ ROWS = {
 
 
 @dataclass(frozen=True)
+class Burst:
+    """A load whose result is the time in the generator's `figure`. With `has_digest` each of the users has an account."""
+
+    name: str
+    title: str
+    figure: str
+    arguments: str
+    has_digest: bool = False
+
+
+BURSTS = [
+    Burst("power", "the power returns, 20 keys a phone", "all_lamps_right_s", "power --phones {users} --prefix o --patience 32", True),
+    Burst("crowd", "one extension with 2,000 watchers", "publish_to_last_notify_p50_ms", "fanout -p 1 -F 2000 --rate 1 -d 3 --sockets 2000"),
+]
+
+
+@dataclass(frozen=True)
 class Plan:
     """What the environment asks for. `rows` has a list for each pace."""
 
     rows: list[list[Row]]
+    bursts: list[Burst]
     rounds: int
     seconds: float
     counts: bool
@@ -140,6 +161,8 @@ def main(tables: list[str]) -> None:
             # New servers for each pace: a paced row would pay for the timers of all that a saturated row has left.
             for rows in plan.rows:
                 measure_rows(sides, table, rows, plan)
+            for burst in plan.bursts:
+                measure_burst(sides, table, burst, plan)
         print_table(TITLES[table], *sides)
         results[TITLES[table]] = {side.name: {**side.figures, "losses": side.losses} for side in sides}
         if file := os.environ.get("JSON"):
@@ -163,6 +186,20 @@ def measure_rows(sides: list[Side], table: str, rows: list[Row], plan: Plan) -> 
                     side.count(lab, servers[side.name], row, plan.seconds)
 
 
+def measure_burst(sides: list[Side], table: str, burst: Burst, plan: Plan) -> None:
+    """Starts a server for each measurement, because the timers that a burst leaves would delay the next burst."""
+    for order in turns(sides, f"{table}, {burst.name}", plan):
+        for side in order:
+            with ExitStack() as cleanup:
+                lab = Lab(cleanup, is_pinned=table != "unpinned")
+                if burst.has_digest:
+                    lab.require_digests([f"op{number}" for number in range(plan.users)])
+                command = lab.generator(start(lab, table, side), burst.arguments.format(users=plan.users))
+                figures = side.generate(command, burst.title, "seconds")
+            # The figure is missing if a lamp stays wrong.
+            side.add(burst.figure, burst.title, figures.get(burst.figure, float("inf")))
+
+
 def start(lab: Lab, table: str, side: Side) -> Server:
     if side.name == "Kamailio":
         return lab.kamailio(lab.free_port()) if table == "one" else lab.kamailio_cluster()
@@ -175,7 +212,7 @@ def measure_idle(sides: list[Side], groups: int, plan: Plan) -> None:
     with ExitStack() as cleanup:
         lab = Lab(cleanup, is_pinned=False)
         variables = {"VEDETTE_MANAGER__GROUPS": str(groups)}
-        managers = {side.name: lab.vedette_cluster(binary(side), variables, "manager-*").pids for side in sides}
+        managers = {side.name: lab.pids_of(lab.vedette_cluster(binary(side), variables).port, "manager-*") for side in sides}
         time.sleep(SETTLE_SECONDS)
         for order in turns(sides, title, plan):
             for side in order:
@@ -200,9 +237,11 @@ def measure_office(sides: list[Side], plan: Plan) -> None:
         for side in order:
             with ExitStack() as cleanup:
                 lab = Lab(cleanup, is_pinned=False)
-                office = f"office --users {plan.users} --upstream 127.0.0.1:{lab.free_port()} --prefix o --password %u-pw"
+                office = f"office --users {plan.users} --upstream 127.0.0.1:{lab.free_port()} --prefix o --password {PASSWORD}"
                 server = lab.office_cluster(binary(side), office)
                 figures = side.generate(lab.generator(server, f"{office} -d {plan.office_seconds}"), title, "lamp_p99_ms")
+                for row, pattern in (("the largest manager", "manager-*"), ("the dispatcher", "dispatcher*")):
+                    side.add("memory_mib", row, max(map(kernel_counters.memory_mib, lab.pids_of(server.port, pattern))))
             side.add("core_percent", title, 100 * figures["server_cores"])
             side.add("lamp_p99_ms", title, figures["lamp_p99_ms"])
 
@@ -263,7 +302,8 @@ def first_line(command: list[str]) -> str:
 
 def read_plan() -> Plan:
     names = set((os.environ.get("ROWS") or "paced,saturated").split(","))
-    if unknown := names - set(ROWS) - {row.name for rows in ROWS.values() for row in rows}:
+    known = {*ROWS, "bursts", *(row.name for rows in ROWS.values() for row in rows), *(burst.name for burst in BURSTS)}
+    if unknown := names - known:
         print(f"compare.sh: {min(unknown)!r} in ROWS is not a row; see --help", file=sys.stderr)
         sys.exit(2)
     chosen = [[row for row in rows if names & {pace, row.name}] for pace, rows in ROWS.items()]
@@ -273,6 +313,7 @@ def read_plan() -> Plan:
         counts = False
     return Plan(
         rows=[rows for rows in chosen if rows],
+        bursts=[burst for burst in BURSTS if names & {"bursts", burst.name}],
         rounds=max(1, int(setting("REPEAT", "3"))),
         seconds=setting("SECONDS_EACH", "3"),
         counts=counts,

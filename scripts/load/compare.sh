@@ -16,22 +16,24 @@ On all cores, beside OLD:
 
   unpinned  the rows of `old`
   idle      a manager of an idle cluster, with 1 group and with 32
-  office    the office day: the CPU time of all processes, and the time within which 99 % of the lamps follow
+  office    the office day: the CPU time of all processes, their memory, and the time within which 99 % of the lamps follow
 
 A row has the cost of all processes of each side, and their ratio: medians of the rounds. Then follow the lowest and the highest ratio
-of a single round. One more round counts wake-ups and system calls, except in `office`. Below each table is what was lost or refused.
+of a single round. One more round counts wake-ups and system calls, except in `office` and the bursts.
+Below each table is what was lost or refused.
 
   BIN=FILE        the vedette binary [built by cargo build --profile dist]
   OLD=FILE        an older vedette binary, built with the same profile [none]
   ROWS=NAME,...   the rows of the first four tables [paced,saturated]
                     paced, or single rows: lamps (50 changes a second, each to 20 lamps), lamp (200, each to one lamp)
                     saturated, or single rows: notify100, notify10, subscribe, refresh, publish64, publish16, change
+                    bursts, or single rows: power (all phones subscribe with digests within 10 s), crowd (2,000 watchers of one user)
   AT_ONCE=1       load both sides of those rows at the same time, so that a busy host slows both alike; the default table is `old`
   COUNT=0         do not count wake-ups and system calls
   PRESLOAD=FILE   the load generator [built by cargo build --profile dist -p vedette-load]
   SECONDS_EACH=N  seconds per measurement [3; 60 for `office`]
   REPEAT=N        rounds [3]
-  USERS=N         the users of `office` [10000]
+  USERS=N         the users of `office` and `power` [10000]
   JSON=FILE       also write the figures of all rounds to this file
 
 Needs Python 3.10, taskset, pgrep, and two cores. `one` and `cluster` need kamailio with its presence modules (Debian: kamailio,

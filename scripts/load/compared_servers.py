@@ -19,7 +19,9 @@ DOMAIN = "vedette.test"
 SERVER_CORE, GENERATOR_CORE = 0, 1
 START_SECONDS = 60
 # All load comes from one address.
-UNLIMITED = {"VEDETTE_LIMITS__REQUESTS_PER_SECOND": "0", "VEDETTE_LIMITS__SUBSCRIPTIONS_PER_SOURCE": "0"}
+UNLIMITED = {f"VEDETTE_LIMITS__{name}": "0" for name in ("REQUESTS_PER_SECOND", "REFUSALS_PER_SECOND", "SUBSCRIPTIONS_PER_SOURCE")}
+# As in kamailio.cfg.
+PASSWORD = "%u-pw"
 
 
 class Failure(Exception):
@@ -41,24 +43,37 @@ class Lab:
         self.folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="vedette-compare.")))
         self.ports: set[int] = set()
         self.logs: dict[subprocess.Popen[bytes], Path] = {}
+        self.accounts: Path | None = None
+
+    def require_digests(self, users: list[str]) -> None:
+        """Lets the servers that start later challenge each request."""
+        self.accounts = self.folder / "accounts.toml"
+        entries = (f'[[account]]\nuri = "sip:{user}@{DOMAIN}"\npassword = "{PASSWORD.replace("%u", user)}"\n' for user in users)
+        self.accounts.write_text("".join(entries))
 
     def one_vedette(self, binary: str) -> Server:
         sip, http = self.free_port(), self.free_port()
-        flags = f"up --managers 1 --auth open --domain {DOMAIN} --sip 127.0.0.1:{sip} --http 127.0.0.1:{http}"
-        pid = self.start([binary, *flags.split(), "--data", str(self.folder / str(sip))])
+        flags = f"up --managers 1 --domain {DOMAIN} --sip 127.0.0.1:{sip} --http 127.0.0.1:{http}"
+        auth = ["--accounts", str(self.accounts)] if self.accounts else ["--auth", "open"]
+        pid = self.start([binary, *flags.split(), *auth, "--data", str(self.folder / str(sip))])
         self.wait_until("Vedette is ready", lambda: is_ready(http))
         return Server(sip, [pid])
 
-    def vedette_cluster(self, binary: str, variables: dict[str, str] | None = None, measured: str = "*") -> Server:
-        """Starts a cluster with more environment `variables`. `measured` is a pattern for the names of the processes that count."""
+    def vedette_cluster(self, binary: str, variables: dict[str, str] | None = None) -> Server:
+        """Starts a cluster with more environment `variables`."""
         sip, http = self.free_port(), self.free_port()
         folder, script = self.folder / str(sip), str(HERE.parent / "cluster/local.sh")
         settings = {"BIN": binary, "SIP": f"127.0.0.1:{sip}", "HTTP": f"127.0.0.1:{http}", "DIR": str(folder)}
-        environment = {**os.environ, **UNLIMITED, **settings, "DOMAIN": DOMAIN, "AUTH": "open", **(variables or {})}
+        auth = f"accounts:{self.accounts}" if self.accounts else "open"
+        environment = {**os.environ, **UNLIMITED, **settings, "DOMAIN": DOMAIN, "AUTH": auth, **(variables or {})}
         self.cleanup.callback(subprocess.run, [script, "stop"], env=environment, capture_output=True)
         if subprocess.run(self.on_core([script, "start", "3"]), env=environment, stdout=subprocess.DEVNULL, check=False).returncode:
             raise Failure(f"the cluster of {binary} did not start")
-        return Server(sip, [int(file.read_text().split()[0]) for file in folder.glob(f"{measured}.pid")])
+        return Server(sip, self.pids_of(sip, "*"))
+
+    def pids_of(self, port: int, pattern: str) -> list[int]:
+        """Returns those processes of the cluster at a SIP port whose names match the pattern."""
+        return [int(file.read_text().split()[0]) for file in (self.folder / str(port)).glob(f"{pattern}.pid")]
 
     def office_cluster(self, binary: str, office: str) -> Server:
         """Starts a cluster with the accounts and settings that the generator needs for the arguments `office`."""
@@ -74,8 +89,10 @@ class Lab:
     def kamailio(self, port: int, *definitions: str) -> Server:
         folder = self.folder / str(port)
         folder.mkdir()
+        if self.accounts:
+            definitions += ("DIGEST",)
         defined = [word for definition in (f"LISTEN=udp:127.0.0.1:{port}", *definitions) for word in ("-A", definition)]
-        flags = ["-f", str(HERE / "kamailio.cfg"), "-m", "2048", "-M", "16", "-E", "-DD", "-Y", str(folder)]
+        flags = ["-f", str(HERE / "kamailio.cfg"), "-m", "4096", "-M", "16", "-E", "-DD", "-Y", str(folder)]
         server = Server(port, [self.start(["kamailio", *flags, *defined])])
         self.wait_until("Kamailio answers", lambda: self.serves(server, "subscribe -s 1 -p 1"))
         return server
@@ -99,7 +116,7 @@ class Lab:
     def generator(self, server: Server, arguments: str) -> list[str]:
         """Returns the command that loads the server. Without `--prefix` in the arguments it has users that no earlier run had."""
         pids = ",".join(map(str, server.pids))
-        flags = f"--target 127.0.0.1:{server.port} --domain {DOMAIN} --pids {pids} --leave --json"
+        flags = f"--target 127.0.0.1:{server.port} --domain {DOMAIN} --password {PASSWORD} --pids {pids} --leave --json"
         if "--prefix" not in arguments:
             flags += f" --prefix r{random.randrange(10**8, 10**9)}"
         if self.is_pinned:

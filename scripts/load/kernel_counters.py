@@ -53,3 +53,9 @@ def rate(totals: list[tuple[float, int]], seconds: float) -> float:
     first_at, first = max((point for point in totals if point[0] <= end - seconds * (1 - MARGIN)), default=totals[0])
     last_at, last = min(point for point in totals if point[0] >= end - seconds * MARGIN)
     return (last - first) / (last_at - first_at)
+
+
+def memory_mib(pid: int) -> float:
+    """Returns the proportional set size, in which a page of the binary counts once for all processes that use it."""
+    lines = Path(f"/proc/{pid}/smaps_rollup").read_text().splitlines()
+    return next(int(line.split()[1]) for line in lines if line.startswith("Pss:")) / 1024

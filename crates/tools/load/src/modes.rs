@@ -2,6 +2,7 @@
 
 mod calls;
 mod office;
+mod power;
 mod publish;
 mod subscribe;
 
@@ -14,6 +15,8 @@ pub enum Mode {
     Office(office::Office),
     /// SUBSCRIBEs as fast as possible, each with its first NOTIFY
     Subscribe(subscribe::Subscribe),
+    /// The power returns: all phones subscribe within seconds; prints the time until every lamp is right
+    Power(power::Power),
     /// PUBLISHes without watchers
     Publish(publish::Publish),
     /// PUBLISHes, each with the NOTIFYs to its watchers
@@ -33,6 +36,7 @@ impl Mode {
         match self {
             Mode::Office(office) => office.run(options),
             Mode::Subscribe(subscribe) => subscribe.run(options).map(Some),
+            Mode::Power(power) => power.run(options).map(Some),
             Mode::Publish(publish) => publish.run(options).map(Some),
             Mode::Fanout(fanout) => fanout.run(options).map(Some),
             Mode::Calls(calls) => calls.run(options).map(Some),

@@ -21,7 +21,7 @@ pub struct Options {
     /// Use TCP instead of UDP
     #[arg(long, global = true)]
     pub tcp: bool,
-    /// The sockets that the phones share [default: 1; in `calls` and `office` one for each phone, up to 16000]
+    /// The sockets that the phones share [default: 1; in `calls`, `office` and `power` one for each phone, up to 16000]
     #[arg(long, global = true, value_name = "N", value_parser = count)]
     pub sockets: Option<usize>,
     /// The domain of the users; in `office` each tenant has a subdomain of it

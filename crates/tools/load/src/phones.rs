@@ -219,7 +219,8 @@ impl Phones {
         let request = match job {
             Job::Register(phone) => Some(self.phones[phone.0].register(expires)),
             Job::Unregister(phone) => Some(self.phones[phone.0].register(0)),
-            Job::Subscribe(id) | Job::Refresh(id) => Some(self.subscriptions[id.0].subscribe(expires)),
+            Job::Subscribe(id) => Some(self.subscriptions[id.0].begin(expires)),
+            Job::Refresh(id) => Some(self.subscriptions[id.0].subscribe(expires)),
             Job::Unsubscribe(id) => Some(self.subscriptions[id.0].subscribe(0)),
             Job::Publish(phone) => {
                 let (request, status) = self.phones[phone.0].publish(expires);

@@ -44,6 +44,17 @@ fn each_change_is_counted_once_for_each_watcher_over_udp_and_tcp() {
 }
 
 #[test]
+fn after_a_power_failure_every_lamp_shows_the_status_from_before() {
+    let folder = tempfile::tempdir().unwrap();
+    let Some(server) = start_server(&folder, "--auth open") else { return };
+
+    let report = measure(&server, &folder, "power --phones 10 --lamps 4 --within 0.1");
+
+    let lamps = figure(&report, "subscribe_per_s") * figure(&report, "all_lamps_right_s");
+    assert_eq!(lamps.round(), 40.0, "{report:#}");
+}
+
+#[test]
 fn a_server_that_refuses_every_request_gives_no_figures() {
     let folder = tempfile::tempdir().unwrap();
     let Some(server) = start_server(&folder, "") else { return };

@@ -102,6 +102,7 @@ impl Publish {
         if tally.notifies + tally.missed_notifies > 0 {
             measurement.add_operations(&mut figures, "notify", tally.notifies);
             figures.add_latencies("publish_to_notify", &tally.to_display);
+            figures.add_latencies("publish_to_last_notify", &measurement.jobs("publish").to_completion);
         }
         measurement.add_health(&mut figures);
         figures.add_loss("not_started", cycle.backlog());

@@ -80,6 +80,18 @@ impl Dialog {
         message.call_id() == self.call_id
     }
 
+    /// Replaces a dialog that has sent a request by a new dialog with the same parties.
+    pub fn renew(&mut self) {
+        if self.cseq == 0 {
+            return;
+        }
+        let remote = self.to.split(['<', '>']).nth(1).unwrap_or(&self.to).to_owned();
+        self.to = format!("<{remote}>");
+        self.call_id.push('x');
+        self.cseq = 0;
+        self.route(remote, Vec::new());
+    }
+
     /// Sets the Request-URI and the Route values of further requests.
     pub fn route(&mut self, target: String, routes: Vec<String>) {
         (self.target, self.routes) = (target, routes);

@@ -54,7 +54,7 @@ impl Displays {
 
     /// Begins a change. Its latency counts from `since`.
     pub fn expect(&mut self, subject: Subject, state: State, since: Instant) {
-        let Some(topic) = self.topics.get_mut(&subject) else { return };
+        let topic = self.topics.entry(subject).or_default();
         let previous = std::mem::replace(&mut topic.expected, state);
         topic.change = Some(Change { previous, since, behind: topic.behind() });
     }

@@ -78,6 +78,14 @@ impl Subscription {
         self.phase == Phase::Active
     }
 
+    /// Returns the first SUBSCRIBE of a new dialog.
+    pub fn begin(&mut self, expires: u32) -> Request {
+        self.dialog.renew();
+        self.phase = Phase::New;
+        self.notified = None;
+        self.subscribe(expires)
+    }
+
     /// Returns the first SUBSCRIBE, a refresh, or with `expires` 0 the last SUBSCRIBE.
     pub fn subscribe(&mut self, expires: u32) -> Request {
         let (event, content_type) = match self.package {
