@@ -96,7 +96,6 @@ Examples:
 const USAGE: u8 = 2;
 
 fn main() -> ExitCode {
-    runtime::allocator::spare_huge_pages();
     descriptors::raise_limit();
     match runtime::run(pool_workers(), runtime::allocator::return_free_pages, run()) {
         Ok(status) => status,

@@ -5,16 +5,9 @@ use std::time::{Duration, Instant};
 
 /// Replication and SIP allocate many small, short-lived buffers, at which the system's allocator is slower.
 pub use mimalloc::MiMalloc as Allocator;
-use nix::sys::prctl;
 use tokio::task::JoinHandle;
 
 const RETURN_EVERY: Duration = Duration::from_secs(1);
-
-/// Turns transparent huge pages off. The allocator returns large blocks after a burst, and with huge pages the next burst would
-/// clear 2 MiB for each small allocation. A kernel that does not allow this only makes the process slower.
-pub fn spare_huge_pages() {
-    let _ = prctl::set_thp_disable(true);
-}
 
 /// Call it when a thread has no work. By itself mimalloc returns pages only while it allocates others, so a quiet process would keep the
 /// memory of an import, or of a group that has moved away.
