@@ -15,8 +15,8 @@ use crate::response::CheckedResponse;
 
 #[derive(Debug)]
 pub struct Answers {
-    /// Evicted answers cost further calls.
-    entries: Cache<CacheKey, Entry>,
+    /// Evicted answers cost further calls. Boxed, because a B-tree moves its values, and leaves a third of their places empty.
+    entries: Cache<CacheKey, Box<Entry>>,
     stale_for: Duration,
     /// Incremented when all answers expire.
     expiry_count: u64,
@@ -73,8 +73,9 @@ impl Answers {
         if let Some(key) = key.filter(|_| !answer.lifetime().is_zero()) {
             let fresh_until = now + answer.lifetime();
             let Answers { expiry_count, gap_count, .. } = *self;
-            let entry =
-                |answer, is_inferred| Entry { answer, expiry_count, gap_count, fresh_until, is_inferred };
+            let entry = |answer, is_inferred| {
+                Box::new(Entry { answer, expiry_count, gap_count, fresh_until, is_inferred })
+            };
             if let Some((refresh, inferred)) = answer.for_refresh(request) {
                 self.entries.insert(refresh.key(), entry(inferred, true));
             }

@@ -58,7 +58,7 @@ impl Billing {
         }
         let instead = peers::question_for_billing(cx.config, &question);
         let asked = instead.as_ref().unwrap_or(&question);
-        let cached = || self.cache.get(asked, cx.now.monotonic).cloned();
+        let cached = || self.cache.get(asked, cx.now.monotonic);
         if let Some(authorisation) = catalogue::answer(cx.env, asked).or_else(cached) {
             return Some(Answered { purpose, question, authorisation });
         }
@@ -139,7 +139,7 @@ impl Billing {
         now: Instant,
     ) {
         let Some(cached) = self.cache.get(question, now) else { return };
-        if authenticator.evaluate_log_in(session, question, cached) == Err(Refusal::WrongCredentials) {
+        if authenticator.evaluate_log_in(session, question, &cached) == Err(Refusal::WrongCredentials) {
             self.cache.forget(&question.subject.account);
         }
     }

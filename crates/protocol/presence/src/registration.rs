@@ -266,6 +266,8 @@ fn replace(
     };
     bindings.retain(|binding| !binding.is_of(contact, register) || is_new(binding));
     if contact.lifetime > Lifetime::ZERO {
+        // Most users have one phone, and a `Vec` would take the memory for four.
+        bindings.reserve_exact(1);
         bindings.push(Binding {
             contact: contact.contact.clone(),
             instance: contact.instance.clone(),

@@ -1,7 +1,7 @@
-//! The cache of limited size that every role uses for what peers can make it remember.
+//! The cache of limited size that every role uses for what peers can make it remember, and the release of memory after a burst.
 
 use std::borrow::Borrow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeBounds;
 
 /// A map that keeps the entries that were written or used last.
@@ -118,9 +118,30 @@ impl<K: Ord, V> Cache<K, V> {
     }
 }
 
+/// Shrinks a large queue that is mostly empty. A ring buffer cycles through its whole capacity, so the memory of one burst would stay in
+/// use for good.
+pub fn release_unused<T>(queue: &mut VecDeque<T>) {
+    const ALWAYS_KEPT: usize = 1_024;
+    let wanted = ALWAYS_KEPT.max(2 * queue.len());
+    if queue.capacity() > 2 * wanted {
+        queue.shrink_to(wanted);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_queue_returns_its_memory_after_a_burst() {
+        let mut queue = VecDeque::from_iter(0..100_000);
+        queue.drain(..99_000);
+
+        release_unused(&mut queue);
+
+        assert!(queue.capacity() < 4_000);
+        assert!(queue.into_iter().eq(99_000..100_000));
+    }
 
     #[test]
     fn a_flood_of_keys_evicts_only_entries_that_are_not_used() {

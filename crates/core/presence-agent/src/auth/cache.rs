@@ -5,15 +5,18 @@
 //! password neither uses nor replaces it. Both also apply to requests of the account that are identified by a
 //! dialog or a trusted peer.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
 use limits::Cache;
+use placement::PresentityKey;
 use sip::{Instant, Secret};
 
 use crate::auth::{Authorisation, AuthorisationRequest, BillingDecision, Digest, Proof, Subject};
 
-/// There is an answer for each watcher of each presentity, so keys are fingerprints, and answers are dropped when they expire.
+/// There is an answer for each watcher of each presentity, so keys are fingerprints, equal answers of an account are shared, and answers
+/// are dropped when they expire.
 #[derive(Debug)]
 pub(crate) struct AuthorisationCache {
     answers: Cache<Key, (Instant, Arc<CachedAnswer>)>,
@@ -24,10 +27,13 @@ pub(crate) struct AuthorisationCache {
 /// The hash of the account, and the fingerprint of the subject with the [`Basis`].
 type Key = (u64, [u8; 16]);
 
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 struct CachedAnswer {
     /// The address in From, to which [`Authorisation::owns_watcher`] refers; `None` if that is the account.
     watcher: Option<String>,
+    /// Billing has named the requested presentity as its own main address. `authorisation` then lacks that address, so that the answers for
+    /// the keys of a phone are equal.
+    confirms_presentity: bool,
     authorisation: Authorisation,
 }
 
@@ -43,6 +49,8 @@ enum Basis<'a> {
 
 /// The interval at which expired answers are dropped.
 const SWEEP_EVERY: Duration = Duration::from_secs(2);
+/// The entries of an account among which an equal answer is searched.
+const MAX_COMPARED: usize = 8;
 
 impl AuthorisationCache {
     pub fn new(capacity: usize, secret: &Secret) -> AuthorisationCache {
@@ -50,19 +58,19 @@ impl AuthorisationCache {
         AuthorisationCache { answers, fingerprints, next_sweep: Instant(0) }
     }
 
-    pub fn get(&self, question: &AuthorisationRequest, now: Instant) -> Option<&Authorisation> {
+    pub fn get(&self, question: &AuthorisationRequest, now: Instant) -> Option<Authorisation> {
         let AuthorisationRequest { subject, watcher, .. } = question;
         let find = |basis| {
             let (until, cached) = self.answers.peek(&self.key(subject, basis))?;
             let is_for_watcher = *watcher == subject.account || cached.watcher.as_ref() == Some(watcher);
-            (now < *until && is_for_watcher).then_some(&cached.authorisation)
+            (now < *until && is_for_watcher).then(|| cached.about(subject))
         };
         match &question.proof {
             Proof::Dialog | Proof::Asserted(_) | Proof::Vouched(_) => find(Basis::Account),
             Proof::Digest(digest) => {
                 let of_user = find(Basis::Secret(digest));
                 debug_assert!(
-                    of_user.is_none_or(Authorisation::has_secret),
+                    of_user.as_ref().is_none_or(Authorisation::has_secret),
                     "an answer without an HA1 counts for one digest only"
                 );
                 of_user.or_else(|| find(Basis::Digest(digest)))
@@ -74,7 +82,7 @@ impl AuthorisationCache {
         if authorisation.cache.is_zero() {
             return;
         }
-        let AuthorisationRequest { subject, watcher, proof, .. } = question;
+        let AuthorisationRequest { subject, proof, .. } = question;
         let bases = match proof {
             Proof::Dialog | Proof::Asserted(_) | Proof::Vouched(_) => [Some(Basis::Account), None],
             Proof::Digest(digest) if authorisation.has_secret() => {
@@ -86,16 +94,14 @@ impl AuthorisationCache {
                 [is_proven.then_some(Basis::Account), Some(Basis::Digest(digest))]
             }
         };
-        let watcher = (*watcher != subject.account).then(|| watcher.clone());
-        let answer = Arc::new(CachedAnswer { watcher, authorisation: authorisation.clone() });
+        let answer = self.share(&subject.account, CachedAnswer::new(question, authorisation.clone()));
         for basis in bases.into_iter().flatten() {
             self.answers.insert(self.key(subject, basis), (now + authorisation.cache, answer.clone()));
         }
     }
 
     pub fn forget(&mut self, account: &str) {
-        let account = placement::hash(account.as_bytes());
-        self.answers.remove_range((account, [0; 16])..=(account, [u8::MAX; 16]));
+        self.answers.remove_range(keys_of(account));
     }
 
     /// Limits the remaining validity of all entries to `life`.
@@ -116,6 +122,11 @@ impl AuthorisationCache {
             self.answers.retain(|(until, _)| now < *until);
         }
         self.answers.take_evictions() > 0
+    }
+
+    fn share(&self, account: &str, answer: CachedAnswer) -> Arc<CachedAnswer> {
+        let mut known = self.answers.range(keys_of(account)).take(MAX_COMPARED).map(|(_, (_, known))| known);
+        known.find(|known| ***known == answer).cloned().unwrap_or_else(|| Arc::new(answer))
     }
 
     fn key(&self, Subject { account, method, event, presentity }: &Subject, basis: Basis<'_>) -> Key {
@@ -140,6 +151,28 @@ impl AuthorisationCache {
         let parts: Vec<_> = subject.iter().chain(proof).map(|part| part.as_bytes()).collect();
         (placement::hash(account.as_bytes()), self.fingerprints.fingerprint(&parts))
     }
+}
+
+impl CachedAnswer {
+    fn new(question: &AuthorisationRequest, mut authorisation: Authorisation) -> CachedAnswer {
+        let AuthorisationRequest { subject, watcher, .. } = question;
+        let watcher = (*watcher != subject.account).then(|| watcher.clone());
+        let confirmed = authorisation.presentity.take_if(|main| main.as_str() == subject.presentity);
+        CachedAnswer { watcher, confirms_presentity: confirmed.is_some(), authorisation }
+    }
+
+    fn about(&self, subject: &Subject) -> Authorisation {
+        let mut authorisation = self.authorisation.clone();
+        if self.confirms_presentity {
+            authorisation.presentity = Some(PresentityKey::restored(&subject.presentity));
+        }
+        authorisation
+    }
+}
+
+fn keys_of(account: &str) -> RangeInclusive<Key> {
+    let account = placement::hash(account.as_bytes());
+    (account, [0; 16])..=(account, [u8::MAX; 16])
 }
 
 #[cfg(test)]
@@ -188,6 +221,31 @@ mod tests {
         let found = ["102@lab.test", "bob@lab.test", "boss@lab.test"]
             .map(|watcher| cache.get(&from(watcher), Instant(1)).is_some());
         assert_eq!(found, [true, true, false]);
+    }
+
+    #[test]
+    fn the_keys_of_a_phone_share_equal_answers_and_each_key_gets_its_own_answer_back() {
+        use BillingDecision::{Allow, Deny};
+        let keys =
+            [("ann", "ann", Allow), ("eve", "eve", Allow), ("201", "ann", Allow), ("boss", "boss", Deny)];
+        let keys = keys.map(|(asked, main, decision)| {
+            let asked = format!("{asked}@lab.test");
+            let question =
+                AuthorisationRequest::of_subscription("bob@lab.test", "dialog", &asked, "lab.test");
+            let presentity = Some(PresentityKey::restored(&format!("{main}@lab.test")));
+            (question, Authorisation { presentity, ..authorisation(decision, "aa") })
+        });
+        let mut cache = cache_of_ten();
+
+        for (question, answer) in &keys {
+            cache.put(question, answer, Instant(0));
+        }
+
+        for (question, answer) in keys {
+            assert_eq!(cache.get(&question, Instant(1)), Some(answer));
+        }
+        let shared = cache.answers.range(..).filter(|(_, (_, answer))| Arc::strong_count(answer) > 1);
+        assert_eq!(shared.count(), 2);
     }
 
     #[test]

@@ -53,6 +53,6 @@ pub(crate) fn written(rules: &CallRules) -> Bytes {
 /// Iterates over the sources of keys, with their names.
 pub(crate) fn key_sources(state: Option<&Presentity>) -> impl Iterator<Item = (&'static str, &Source)> {
     let names = ForwardKind::ALL.into_iter().map(ForwardKind::as_str);
-    let sources = names.filter_map(move |name| Some((name, state?.sources.get(name)?)));
+    let sources = names.filter_map(move |name| Some((name, state?.sources.get(name)?.as_ref())));
     sources.filter(|(_, source)| source.event == package::FEATURE_KEYS)
 }

@@ -31,7 +31,8 @@ pub struct Presentity {
     /// That of each other event package.
     pub positions: Positions,
     pub publications: Publications,
-    pub sources: BTreeMap<String, Source>,
+    /// Boxed, because the map keeps room for eleven values from the first call of a user on.
+    pub sources: BTreeMap<String, Box<Source>>,
     pub bindings: Bindings,
     /// Until then the user counts as registering at the upstream through a dispatcher, also without a binding. From level 4 on.
     pub registers_here_until: Option<Timestamp>,
@@ -210,7 +211,7 @@ impl Presentity {
         let documented_at = amended.map_or(moment.at, |amended| amended.documented_at);
         let new = Source { event: source.event, document, expires_at, ends, documented_at, changed_by };
         // Its document may have been one of another package.
-        if let Some(replaced) = self.sources.insert(source.source, new) {
+        if let Some(replaced) = self.sources.insert(source.source, Box::new(new)) {
             self.changed(&replaced.event, true, moment);
         }
         Ok(Changed { visibly, forgotten, full: None, recorded })

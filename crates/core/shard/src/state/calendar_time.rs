@@ -67,8 +67,9 @@ impl Shard {
             ends => source.expires_at.min(Timestamp(log.0.saturating_add(ends.0.saturating_sub(aged.0)))),
         };
         let is_shortened = |source: &Source| expiry(source) < source.expires_at;
-        let concerned =
-            self.presentities().filter(|(_, presentity)| presentity.sources.values().any(is_shortened));
+        let concerned = self
+            .presentities()
+            .filter(|(_, presentity)| presentity.sources.values().any(|source| is_shortened(source)));
         let keys: Vec<_> = concerned.map(|(key, _)| key.clone()).collect();
         for key in keys {
             for source in self.slots.get_mut(Slot::of(&key)).presentity_mut(&key).sources.values_mut() {

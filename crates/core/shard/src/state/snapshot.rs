@@ -335,7 +335,7 @@ pub(super) fn restore_presentity(presentity: &mut Presentity, record: v1::Presen
             let event = source.event;
             let document = own(&source.document);
             let ends = source.ends.map_or(expires_at, Timestamp);
-            (source.name, Source { event, document, expires_at, ends, documented_at, changed_by })
+            (source.name, Box::new(Source { event, document, expires_at, ends, documented_at, changed_by }))
         })
         .collect();
 }

@@ -113,6 +113,7 @@ impl ServerTransactions {
                 transaction.remove();
             }
         }
+        limits::release_unused(&mut self.ends);
     }
 
     fn remove_stale_ends(&mut self) {
