@@ -139,7 +139,7 @@ pub struct SocketLimits {
     pub lookups_remembered: u64,
     /// Receive buffer requested for each UDP socket, in bytes.
     pub udp_receive_buffer: usize,
-    /// Datagrams received in one system call, each into a buffer of 64 KiB. Other tasks may run between two calls.
+    /// Datagrams received in one system call, each into a buffer of 64 KiB.
     pub batch: usize,
     /// Time for which a DNS server may take for an answer; then the query is repeated or sent to the next server.
     pub lookup: Duration,

@@ -24,6 +24,8 @@ metric_list! {
         "Requests that neither managers nor the upstream answered in time.";
     gauge IN_FLIGHT = "vedette_dispatcher_requests_in_flight"
         "Requests that await the answer of a manager.";
+    gauge QUEUED_SUBSCRIBES = "vedette_dispatcher_subscribes_queued"
+        "New SUBSCRIBEs that wait for their turn at the managers, as after a power failure.";
     counter OVERSIZE = "vedette_dispatcher_oversize_total"
         "Requests to UDP phones that exceed the size of a datagram, by what was `done`: datagram (sent all the same), tcp or refused.";
     gauge KEPT_FLOWS = "vedette_dispatcher_kept_flows"
@@ -93,6 +95,7 @@ pub struct Metrics {
     pub retried: Counter,
     pub gave_up: Counter,
     pub in_flight: Gauge,
+    pub queued_subscribes: Gauge,
     pub queued: Gauge,
     pub kept_flows: Gauge,
     pub probes: Counter,
@@ -135,6 +138,7 @@ impl Metrics {
             retried: counter!(RETRIED),
             gave_up: counter!(GAVE_UP),
             in_flight: gauge!(IN_FLIGHT),
+            queued_subscribes: gauge!(QUEUED_SUBSCRIBES),
             queued: gauge!(QUEUED),
             kept_flows: gauge!(KEPT_FLOWS),
             probes: counter!(PROBES),

@@ -300,13 +300,14 @@ impl Receiver {
 
     /// Runs the timers of the proxy; returns when the next timer is due.
     pub fn tick(&self) -> Option<Instant> {
-        let (due, at_managers) = self.with_proxy(|proxy, now, sender| {
+        let due = self.with_proxy(|proxy, now, sender| {
             proxy.handle_timeout(now, sender);
-            (proxy.poll_timeout(), proxy.pending_at_managers())
+            self.metrics.in_flight.set(proxy.pending_at_managers() as f64);
+            self.metrics.queued_subscribes.set(proxy.queued_subscribes() as f64);
+            proxy.poll_timeout()
         });
         // Pings update the health too, but without a connection to any manager there is no ping, and the health would go stale.
         self.update_health();
-        self.metrics.in_flight.set(at_managers as f64);
         self.metrics.queued.set(self.connections.queued() as f64);
         due
     }

@@ -127,7 +127,7 @@ pub struct AgentLimits {
 impl Default for AgentLimits {
     fn default() -> AgentLimits {
         AgentLimits {
-            server_transactions: 200_000,
+            server_transactions: 400_000,
             client_transactions: 8_192,
             calls: 1_024,
             pending: 16_384,

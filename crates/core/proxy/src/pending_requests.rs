@@ -10,8 +10,9 @@
 //!
 //! The rule outlasts the pending request: its key is kept while its sender may retransmit it ([`answered`]).
 //!
-//! Pure. After each call that changes something, the caller performs the outputs of [`PendingRequests::poll_output`] until there
-//! are none; it calls [`PendingRequests::handle_timeout`] at the time that [`PendingRequests::poll_timeout`] returns.
+//! Pure. After each call that changes something, the caller calls [`PendingRequests::send_queued`], and performs the outputs of
+//! [`PendingRequests::poll_output`] until there are none; it calls [`PendingRequests::handle_timeout`] at the time that
+//! [`PendingRequests::poll_timeout`] returns.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -24,13 +25,16 @@ use sip::Instant;
 use crate::branch::Key;
 use crate::managers::{ManagerHealths, ManagerId, Order};
 use crate::settings::{ProxyLimits, ProxyTimings};
+use crate::throttle::{HasCredentials, ThrottledSource};
 
 mod answered;
 mod pending_request;
+mod subscribe_queue;
 
 use answered::Answered;
 use pending_request::PendingRequest;
 pub use pending_request::Relayed;
+use subscribe_queue::{Dequeued, SubscribeQueue};
 
 /// The requests that wait for a manager, each with its timer.
 pub struct PendingRequests {
@@ -39,6 +43,7 @@ pub struct PendingRequests {
     widest_window: (usize, usize),
     timings: ProxyTimings,
     entries: BTreeMap<Key, PendingRequest>,
+    queue: SubscribeQueue,
     /// The requests that got another final response than 503, or none. A retransmission of such a request never gets 503.
     answered: Answered,
     /// The requests that got 503. A retransmission of such a request gets 503 again (RFC 3261 section 17.2.2).
@@ -69,6 +74,8 @@ pub enum RequestPriority {
     /// whatever its health, until the manager refuses the request or its connection breaks.
     InLocalDialog,
     New,
+    /// Waits for its turn in a burst, while all other requests pass.
+    NewSubscription(ThrottledSource, HasCredentials),
 }
 
 /// There is no room for the request; see [`PendingRequests::try_refuse`].
@@ -87,6 +94,7 @@ impl PendingRequests {
             widest_window: (limits.window, limits.window_bytes),
             timings: ProxyTimings { manager_timeout, pause, ..*timings },
             entries: BTreeMap::new(),
+            queue: SubscribeQueue::default(),
             answered: Answered::new(limits.answered, timings.give_up),
             refused: Answered::new(limits.answered, timings.give_up),
             bytes: 0,
@@ -122,11 +130,48 @@ impl PendingRequests {
                 let answered = self.answered.holds(key, now);
                 let mut entry = PendingRequest::new(key, request, self.admitted, order, answered, now);
                 entry.stays_with_first = priority == RequestPriority::InLocalDialog;
+                // If only the response was lost, the sender has no time for a second wait.
+                if let RequestPriority::NewSubscription(source, credentials) = priority
+                    && !answered
+                {
+                    entry.is_queued = true;
+                    self.queue.push(key, entry.request.len(), source, credentials, now);
+                }
                 vacant.insert(entry);
                 self.advance(key, healths, now);
             }
         }
         Ok(())
+    }
+
+    /// Sends the new SUBSCRIBEs whose turn has come, and refuses those that have waited too long.
+    pub fn send_queued(&mut self, healths: &ManagerHealths, now: Instant) {
+        while let Some((key, reason)) = self.queue.pop(now) {
+            // The late response to an earlier copy may have ended the request.
+            let Some(entry) = self.entries.get_mut(&key).filter(|entry| entry.is_queued) else { continue };
+            match reason {
+                Dequeued::Turn => {
+                    entry.is_queued = false;
+                    // The wait for a manager counts from here. Otherwise a short election would refuse the whole queue.
+                    entry.tried_since = now;
+                    self.advance(key, healths, now);
+                    if self.holds(key) {
+                        self.queue.begin_turn(key);
+                    }
+                }
+                Dequeued::TimedOut => self.refuse(key, now),
+            }
+        }
+    }
+
+    /// Returns the number of new SUBSCRIBEs that wait for their turn.
+    pub fn queued(&self) -> usize {
+        self.queue.len()
+    }
+
+    /// Returns whether the request waits for its turn.
+    pub fn is_queued(&self, key: Key) -> bool {
+        self.entries.get(&key).is_some_and(|entry| entry.is_queued)
     }
 
     /// Returns whether the request is pending.
@@ -163,11 +208,16 @@ impl PendingRequests {
     /// while its vouch may be on the way. Such requests are not authenticated, so they wait only while half of the room is free; otherwise
     /// any sender could fill the room with them.
     pub fn postpone(&mut self, key: Key, max_age: Duration, now: Instant) -> bool {
-        if self.entries.len() > self.limits.window / 2 || self.bytes > self.limits.window_bytes / 2 {
+        // A long queue leaves them a little room too, because it is long just when all phones wait for their vouches.
+        let room = |window: usize, queued: usize| (window / 2).max(queued + window / 20);
+        if self.entries.len() > room(self.limits.window, self.queue.len())
+            || self.bytes > room(self.limits.window_bytes, self.queue.bytes())
+        {
             return false;
         }
         let Some(entry) = self.entries.get_mut(&key) else { return false };
         let Some(pause) = entry.postpone(max_age, now) else { return false };
+        self.queue.end_turn(key);
         self.timers.remove(&(entry.due, key));
         entry.due = now + pause;
         self.timers.insert((entry.due, key));
@@ -237,18 +287,14 @@ impl PendingRequests {
             if due > now {
                 return;
             }
+            self.timers.pop_first();
+            self.queue.end_turn(key);
             match self.entries.get_mut(&key) {
                 Some(entry) if entry.gives_up_at(&self.timings) > now => {
                     entry.begin_round();
                     self.advance(key, healths, now);
                 }
-                _ => {
-                    self.timers.remove(&(due, key));
-                    if let Some(PendingRequest { request, .. }) = self.remove(key) {
-                        self.answered.add(key, now);
-                        self.outputs.push_back(RequestAction::GaveUp { request });
-                    }
-                }
+                _ => self.give_up(key, now),
             }
         }
     }
@@ -282,7 +328,13 @@ impl PendingRequests {
             RequestPriority::InDialog | RequestPriority::InLocalDialog => {
                 (self.limits.window, self.limits.window_bytes)
             }
-            RequestPriority::New => (self.limits.window / 10 * 9, self.limits.window_bytes / 10 * 9),
+            // Leave room for calls and PUBLISHes beside a long queue.
+            RequestPriority::NewSubscription(..) if self.queued() > 0 => {
+                (self.limits.window / 10 * 8, self.limits.window_bytes / 10 * 8)
+            }
+            RequestPriority::New | RequestPriority::NewSubscription(..) => {
+                (self.limits.window / 10 * 9, self.limits.window_bytes / 10 * 9)
+            }
         };
         self.entries.len() >= requests || self.bytes + length > bytes
     }
@@ -307,7 +359,7 @@ impl PendingRequests {
 
     /// Sends to the best manager not yet tried in this round; otherwise waits or refuses.
     fn advance(&mut self, key: Key, healths: &ManagerHealths, now: Instant) {
-        let Some(entry) = self.entries.get_mut(&key) else { return };
+        let Some(entry) = self.entries.get_mut(&key).filter(|entry| !entry.is_queued) else { return };
         let retry = !entry.is_new();
         let wait = match entry.next(healths) {
             Some((manager, request)) => {
@@ -337,8 +389,16 @@ impl PendingRequests {
         }
     }
 
+    fn give_up(&mut self, key: Key, now: Instant) {
+        if let Some(PendingRequest { request, .. }) = self.remove(key) {
+            self.answered.add(key, now);
+            self.outputs.push_back(RequestAction::GaveUp { request });
+        }
+    }
+
     fn remove(&mut self, key: Key) -> Option<PendingRequest> {
         let entry = self.entries.remove(&key)?;
+        self.queue.end_turn(key);
         self.timers.remove(&(entry.due, key));
         self.bytes -= entry.request.len();
         Some(entry)

@@ -85,51 +85,9 @@ impl Proxy {
         now: Instant,
         network: &mut dyn Network,
     ) {
-        let Some(status) = response.status() else { return };
-        // A 100 is valid for one hop only (RFC 3261 16.7).
-        if status == 100 {
-            return;
-        }
-        let cx = &mut Context { presence: &mut self.presence, now, network };
-        if let Some(key) = cx.presence.own_request_key(response) {
-            return match (status, from) {
-                (503, Some(manager)) => self.manager_refused(response, key, manager, now, network),
-                _ => self.pbxs.own_request_answered(key, response, cx),
-            };
-        }
-        let back = match forward::return_path(response, &cx.presence.local) {
-            Ok(back) => back,
-            Err(reason) => return network.note(ProxyEvent::Dropped(reason)),
-        };
-        if self.pbxs.takes_manager_response(back, response, cx) {
-            return;
-        }
-        match (status, from) {
-            (503, Some(manager)) => return self.manager_refused(response, back.key, manager, now, network),
-            // Only a connection that this dispatcher opened shows which manager has refused. Another manager may still process the
-            // request, so the phone must not get this 503; the time-out moves the request on.
-            (503, None) => return network.note(ProxyEvent::Dropped(DropReason::NotOurs)),
-            // Several managers may have processed the request; its sender gets only the first final response.
-            (200.., _) if !self.presence.pending.answered(back.key, now) => {
-                return network.note(ProxyEvent::Dropped(DropReason::Late));
-            }
-            _ => {}
-        }
-        let presence = &mut self.presence;
-        debug_assert!(status < 200 || !presence.pending.holds(back.key), "a request gets one final response");
-        presence.restart.record_response(response, now);
-        presence.throttle.record_response(ThrottledSource::of(&back.to), status, response.method(), now);
-        network.note(ProxyEvent::Responded { key: back.key, status });
-        if response.method() == Method::Register {
-            self.pbxs.registered(back.key, response, &back.to, None, &mut Context { presence, now, network });
-        } else {
-            if matches!(response.method(), Method::Subscribe | Method::Publish) {
-                presence.record_accepted(response, &back.to, now);
-            }
-            presence.respond(&back.to, forward::response_for_phone(response, &presence.local), network);
-        }
-        if status >= 200 {
-            network.note(ProxyEvent::Completed(&back.to));
+        self.manager_response(response, from, now, network);
+        if self.presence.pending.queued() > 0 {
+            self.change_pending(now, network, |pending, managers| pending.send_queued(managers, now));
         }
     }
 
@@ -266,6 +224,10 @@ impl Proxy {
     }
 
     fn phone_request(&mut self, request: &Message, from: &Flow, now: Instant, network: &mut dyn Network) {
+        // This comes before the limits of the source, which would refuse a request that is stored later.
+        if self.presence.is_queued(request, from) {
+            return;
+        }
         let admission = self.presence.check_rate(from, now);
         if !self.presence.enforce(request, from, admission, Excess::Requests, network) {
             return;
@@ -324,6 +286,61 @@ impl Proxy {
             };
         self.pbxs.amend(&mut forwarded, request, from, &mut Context { presence, now, network });
         presence.admit(request, from, forwarded, sender, now, network);
+    }
+
+    fn manager_response(
+        &mut self,
+        response: &Message,
+        from: Option<ManagerId>,
+        now: Instant,
+        network: &mut dyn Network,
+    ) {
+        let Some(status) = response.status() else { return };
+        // A 100 is valid for one hop only (RFC 3261 16.7).
+        if status == 100 {
+            return;
+        }
+        let cx = &mut Context { presence: &mut self.presence, now, network };
+        if let Some(key) = cx.presence.own_request_key(response) {
+            return match (status, from) {
+                (503, Some(manager)) => self.manager_refused(response, key, manager, now, network),
+                _ => self.pbxs.own_request_answered(key, response, cx),
+            };
+        }
+        let back = match forward::return_path(response, &cx.presence.local) {
+            Ok(back) => back,
+            Err(reason) => return network.note(ProxyEvent::Dropped(reason)),
+        };
+        if self.pbxs.takes_manager_response(back, response, cx) {
+            return;
+        }
+        match (status, from) {
+            (503, Some(manager)) => return self.manager_refused(response, back.key, manager, now, network),
+            // Only a connection that this dispatcher opened shows which manager has refused. Another manager may still process the
+            // request, so the phone must not get this 503; the time-out moves the request on.
+            (503, None) => return network.note(ProxyEvent::Dropped(DropReason::NotOurs)),
+            // Several managers may have processed the request; its sender gets only the first final response.
+            (200.., _) if !self.presence.pending.answered(back.key, now) => {
+                return network.note(ProxyEvent::Dropped(DropReason::Late));
+            }
+            _ => {}
+        }
+        let presence = &mut self.presence;
+        debug_assert!(status < 200 || !presence.pending.holds(back.key), "a request gets one final response");
+        presence.restart.record_response(response, now);
+        presence.throttle.record_response(ThrottledSource::of(&back.to), status, response.method(), now);
+        network.note(ProxyEvent::Responded { key: back.key, status });
+        if response.method() == Method::Register {
+            self.pbxs.registered(back.key, response, &back.to, None, &mut Context { presence, now, network });
+        } else {
+            if matches!(response.method(), Method::Subscribe | Method::Publish) {
+                presence.record_accepted(response, &back.to, now);
+            }
+            presence.respond(&back.to, forward::response_for_phone(response, &presence.local), network);
+        }
+        if status >= 200 {
+            network.note(ProxyEvent::Completed(&back.to));
+        }
     }
 
     fn phone_response(&mut self, response: &Message, from: &Flow, now: Instant, network: &mut dyn Network) {

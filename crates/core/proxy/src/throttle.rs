@@ -16,7 +16,7 @@
 //! Beyond [`RefusalLimits::sources`] the sources that were idle for longest are forgotten, with their counts.
 
 use limits::Cache;
-use sip::{Instant, LeakyBucket, Method, Rate, SourceNetwork};
+use sip::{Instant, LeakyBucket, Message, Method, Name, Rate, SourceNetwork};
 
 use crate::local_addresses::Flow;
 
@@ -105,6 +105,15 @@ impl Excess {
             Excess::Refusals => "Too Many Refused Requests",
             Excess::Requests => "Too Many Requests",
             Excess::WrongPasswords => "Too Many Wrong Passwords",
+        }
+    }
+}
+
+impl HasCredentials {
+    pub fn of(request: &Message) -> HasCredentials {
+        match request.header(Name::Authorization).or_else(|| request.header(Name::ProxyAuthorization)) {
+            Some(_) => HasCredentials::Present,
+            None => HasCredentials::Absent,
         }
     }
 }

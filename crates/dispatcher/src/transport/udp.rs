@@ -36,6 +36,9 @@ struct Waiting {
 
 /// Datagrams sent in one call. A larger batch is sent in parts without waiting for its end.
 const AT_ONCE: usize = 64;
+/// Batches that are read before the other tasks run. With fewer, a burst of requests would overflow the socket while a manager in this
+/// process has its turn, and the kernel would also drop the responses to NOTIFYs.
+const BATCHES_PER_TURN: usize = 32;
 
 impl UdpPort {
     /// `limit`: bytes that may wait.
@@ -119,7 +122,7 @@ impl UdpPort {
         datagrams::send(&self.socket, datagrams.iter().take(AT_ONCE))
     }
 
-    /// Passes every datagram to `take`; runs without end. Other tasks may run after `batch` datagrams. The value that
+    /// Passes every datagram to `take`; runs without end. One call reads a `batch` of datagrams. The value that
     /// `begin` returns is held during a batch.
     pub async fn receive<B>(
         &self,
@@ -131,6 +134,7 @@ impl UdpPort {
         if self.sources.is_some() {
             buffers = buffers.with_local_addresses();
         }
+        let mut batches = 0;
         loop {
             if std::future::poll_fn(|cx| self.socket.poll_recv_ready(cx)).await.is_err() {
                 continue;
@@ -146,7 +150,10 @@ impl UdpPort {
             });
             drop(guard);
             // An empty socket makes this task wait anyway, and a yield costs a system call.
-            if !received.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock) {
+            let is_empty = received.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock);
+            batches = if is_empty { 0 } else { batches + 1 };
+            if batches == BATCHES_PER_TURN {
+                batches = 0;
                 tokio::task::yield_now().await;
             }
         }

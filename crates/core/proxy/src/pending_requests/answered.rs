@@ -11,13 +11,16 @@ use sip::Instant;
 use crate::branch::Key;
 
 pub(super) struct Answered {
-    keys: BTreeSet<Key>,
-    oldest_first: VecDeque<(Instant, Key)>,
+    keys: BTreeSet<ShortKey>,
+    oldest_first: VecDeque<(Instant, ShortKey)>,
     capacity: usize,
     lifetime: Duration,
     /// Keys removed early for lack of room.
     evictions: u64,
 }
+
+/// Half of a key, which is a hash. After a burst these keys are most of a dispatcher's memory.
+type ShortKey = u64;
 
 impl Answered {
     pub fn new(capacity: usize, lifetime: Duration) -> Answered {
@@ -26,6 +29,7 @@ impl Answered {
 
     pub fn add(&mut self, key: Key, now: Instant) {
         self.forget(now);
+        let key = key.0 as ShortKey;
         if self.keys.insert(key) {
             self.oldest_first.push_back((now + self.lifetime, key));
         }
@@ -42,13 +46,14 @@ impl Answered {
 
     pub fn holds(&mut self, key: Key, now: Instant) -> bool {
         self.forget(now);
-        self.keys.contains(&key)
+        self.keys.contains(&(key.0 as ShortKey))
     }
 
     fn forget(&mut self, now: Instant) {
         while self.oldest_first.front().is_some_and(|(until, _)| *until <= now) {
             self.forget_oldest();
         }
+        limits::release_unused(&mut self.oldest_first);
     }
 
     fn forget_oldest(&mut self) {

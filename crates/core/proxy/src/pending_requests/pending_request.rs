@@ -21,7 +21,11 @@ pub(super) struct PendingRequest {
     pub due: Instant,
     /// See [`RequestPriority::InLocalDialog`](super::RequestPriority::InLocalDialog).
     pub stays_with_first: bool,
+    /// The request waits for its turn, and goes to no manager before that.
+    pub is_queued: bool,
     pub arrived_at: Instant,
+    /// The arrival, or the end of the wait for a turn.
+    pub tried_since: Instant,
     order: Order,
     /// Position in `order` of the manager that has the request; `None` while it waits.
     at: Option<usize>,
@@ -69,7 +73,9 @@ impl PendingRequest {
             number,
             due: now,
             stays_with_first: false,
+            is_queued: false,
             arrived_at: now,
+            tried_since: now,
             order,
             at: None,
             tried: Positions::default(),
@@ -127,7 +133,7 @@ impl PendingRequest {
 
     /// Ends a round early, after a response which says that its copy is not stored. Returns the pause before the next round, which grows with the age; `None` from `max_age` on.
     pub fn postpone(&mut self, max_age: Duration, now: Instant) -> Option<Duration> {
-        let age = now - self.arrived_at;
+        let age = now - self.tried_since;
         if age >= max_age {
             return None;
         }
@@ -153,7 +159,7 @@ impl PendingRequest {
     ) -> Option<Duration> {
         self.at = None;
         let since = *self.refused_since.get_or_insert(now);
-        let age = now - self.arrived_at;
+        let age = now - self.tried_since;
         let refused_for = now - since;
         // A manager that stops also answers 503, and its successor would serve the request. After `pause` such a manager has declined a
         // ping; only a manager that is still live then is overloaded.
@@ -166,11 +172,14 @@ impl PendingRequest {
 
     /// Forgets an earlier refusal of a manager that serves again. Returns whether the request waits for a manager.
     pub fn reopen_for(&mut self, manager: ManagerId) -> bool {
-        let concerned = self.is_waiting();
-        if concerned && let Some(position) = self.position(manager) {
+        // Forget it also while another manager has the request. If that manager refuses too, the old refusal would count as overload, and
+        // the phone would get 503 although the election is over.
+        if let Some(position) = self.position(manager)
+            && (self.is_waiting() || !self.silent.holds(position))
+        {
             self.tried.remove(position);
         }
-        concerned
+        self.is_waiting()
     }
 
     /// Returns whether the last copy was sent with this branch.

@@ -1,5 +1,7 @@
+use super::subscribe_queue::{MAX_TURNS, MAX_WAIT};
 use super::*;
 use crate::branch::{self, InnerBranch};
+use crate::local_addresses::Flow;
 use crate::managers::ManagerHealth::{self, Doubtful, Down, Live};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -208,6 +210,19 @@ fn a_manager_that_refused_gets_the_request_again_when_it_serves() {
     pending.serving(ManagerId(2), &alone, START + SECOND);
 
     assert_eq!(sent(&mut pending), [ManagerId(2)]);
+}
+
+#[test]
+fn a_refusal_during_an_election_is_forgotten_while_a_slow_manager_has_the_request() {
+    let healths = seen([Live, Down, Live]);
+    let mut pending = admitted(&healths);
+    pending.refused(KEY, ManagerId(3), &healths, START);
+    assert_eq!(sent(&mut pending), [ManagerId(3), ManagerId(1)]);
+
+    pending.serving(ManagerId(3), &healths, START);
+    pending.refused(KEY, ManagerId(1), &healths, START + HALF);
+
+    assert_eq!(sent(&mut pending), [ManagerId(3)]);
 }
 
 #[test]
@@ -442,6 +457,151 @@ fn the_bytes_of_the_requests_are_limited_too() {
     let second = pending.admit(Key(2), request(), order(), RequestPriority::InDialog, &all(Live), START);
 
     assert_eq!(second, Err(TooManyRequests));
+}
+
+// A burst of SUBSCRIBEs
+
+#[test]
+fn in_a_burst_each_response_lets_the_oldest_subscribe_follow() {
+    let mut pending = with_queue(2);
+    assert_eq!(sent(&mut pending).len(), MAX_TURNS);
+
+    pending.answered(Key(0), START);
+    pending.send_queued(&all(Live), START);
+
+    assert_eq!(sent(&mut pending).len(), 1);
+    assert_eq!([0, 1].map(|place| pending.is_queued(queued_key(place))), [false, true]);
+}
+
+#[test]
+fn neither_a_retransmission_nor_a_returning_manager_ends_the_wait_for_a_turn() {
+    let mut pending = with_queue(1);
+    sent(&mut pending);
+
+    subscribe(&mut pending, queued_key(0)).unwrap();
+    pending.serving(ManagerId(1), &all(Live), START);
+
+    assert_eq!(pending.poll_output(), None);
+}
+
+#[test]
+fn the_answer_to_a_challenge_overtakes_only_requests_that_have_waited_less_than_half_their_time() {
+    for (waited, overtakes) in [(13 * SECOND, true), (15 * SECOND, false)] {
+        let mut pending = with_queue(1);
+        let now = START + waited;
+        let priority = RequestPriority::NewSubscription(site(1), HasCredentials::Present);
+        pending.admit(queued_key(1), request(), order(), priority, &all(Live), now).unwrap();
+
+        pending.answered(Key(0), now);
+        pending.send_queued(&all(Live), now);
+
+        assert_eq!([0, 1].map(|place| pending.is_queued(queued_key(place))), [overtakes, !overtakes]);
+    }
+}
+
+#[test]
+fn other_requests_pass_a_full_queue() {
+    let mut pending = with_queue(16_000 - MAX_TURNS);
+    sent(&mut pending);
+    assert_eq!(subscribe(&mut pending, Key(50_000)), Err(TooManyRequests));
+
+    admit(&mut pending, Key(50_001), &all(Live), START);
+
+    assert_eq!(sent(&mut pending), [ManagerId(3)]);
+    assert!(pending.postpone(Key(50_001), SECOND, START));
+}
+
+#[test]
+fn a_silent_manager_keeps_its_turns_for_one_second() {
+    let mut pending = with_queue(1);
+
+    pending.handle_timeout(&all(Live), START + SECOND);
+    pending.send_queued(&all(Live), START + SECOND);
+
+    assert_eq!(pending.queued(), 0);
+}
+
+#[test]
+fn an_election_refuses_no_subscribe_that_has_waited_long_for_its_turn() {
+    let mut pending = with_queue(1);
+    sent(&mut pending);
+    pending.answered(Key(0), START);
+
+    pending.send_queued(&all(Down), START + 10 * SECOND);
+    pending.serving(ManagerId(3), &all(Live), START + 11 * SECOND);
+
+    assert_eq!(sent(&mut pending), [ManagerId(3)]);
+}
+
+#[test]
+fn a_subscribe_without_a_turn_gets_503_before_its_sender_gives_up() {
+    let mut pending = with_queue(1);
+    sent(&mut pending);
+
+    pending.send_queued(&all(Live), START + MAX_WAIT);
+
+    assert_eq!(pending.poll_output(), Some(RequestAction::Refuse { request: request() }));
+}
+
+#[test]
+fn a_subscribe_whose_response_was_lost_does_not_wait_again() {
+    let mut pending = with_queue(1);
+    sent(&mut pending);
+    pending.answered(queued_key(1), START);
+
+    subscribe(&mut pending, queued_key(1)).unwrap();
+
+    assert_eq!(sent(&mut pending), [ManagerId(3)]);
+}
+
+#[test]
+fn the_burst_of_one_site_does_not_delay_another_site() {
+    let mut pending = with_queue(100);
+    let priority = RequestPriority::NewSubscription(site(2), HasCredentials::Absent);
+    pending.admit(queued_key(100), request(), order(), priority, &all(Live), START).unwrap();
+
+    pending.answered(Key(0), START);
+    pending.send_queued(&all(Live), START);
+
+    assert_eq!([0, 100].map(|place| pending.is_queued(queued_key(place))), [true, false]);
+}
+
+#[test]
+fn managers_that_refuse_get_no_further_subscribe_for_that() {
+    let mut pending = with_queue(1);
+
+    for manager in order() {
+        pending.refused(Key(0), manager, &all(Live), START);
+        pending.send_queued(&all(Live), START);
+    }
+
+    assert_eq!(pending.queued(), 1);
+}
+
+fn site(number: u8) -> ThrottledSource {
+    let remote = ([192, 0, 2, number], 5060).into();
+    ThrottledSource::of(&Flow { transport: sip::Transport::Udp, listener: 0, remote, connection: 0 })
+}
+
+/// Returns a window of 20,000 in which all turns are taken, and `length` further SUBSCRIBEs wait.
+fn with_queue(length: usize) -> PendingRequests {
+    let limits = ProxyLimits { window: 20_000, ..ProxyLimits::default() };
+    let mut pending = PendingRequests::new(&limits, &ProxyTimings::default());
+    for number in 0..MAX_TURNS + length {
+        subscribe(&mut pending, Key(number as u128)).unwrap();
+    }
+    pending
+}
+
+fn queued_key(place: usize) -> Key {
+    Key((MAX_TURNS + place) as u128)
+}
+
+fn subscribe(pending: &mut PendingRequests, key: Key) -> Result<(), TooManyRequests> {
+    let priority = RequestPriority::NewSubscription(site(1), HasCredentials::Absent);
+    pending.admit(key, request(), order(), priority, &all(Live), START)?;
+    pending.send_queued(&all(Live), START);
+    Ok(())
 }
 
 fn limits() -> ProxyLimits {

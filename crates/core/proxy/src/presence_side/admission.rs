@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use sip::{Instant, Message, Name, ResponseWriter, Uri};
+use sip::{Instant, Message, ResponseWriter, Uri};
 
 use super::PresenceSide;
 use crate::branch;
@@ -95,9 +95,7 @@ impl PresenceSide {
         if self.forwarder.is_trusted(from.remote.ip()) {
             return Admission::Pass;
         }
-        let has_credentials = request.header(Name::Authorization).is_some()
-            || request.header(Name::ProxyAuthorization).is_some();
-        let credentials = if has_credentials { HasCredentials::Present } else { HasCredentials::Absent };
+        let credentials = HasCredentials::of(request);
         let admission = self.throttle.check_refusals(ThrottledSource::of(from), credentials, now);
         // A request within a dialog passes, or wrong passwords from its address would end a subscription that runs. Any sender can write a
         // To-tag, so the signed flow token in the Route decides. Verifying the token is slow, so that comes last.

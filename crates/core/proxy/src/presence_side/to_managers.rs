@@ -13,6 +13,7 @@ use crate::managers::{ManagerHealth, ManagerHealths};
 use crate::network::{DropReason, Network, ProxyEvent, Queue, full};
 use crate::pending_requests::{PendingRequests, Relayed, RequestAction, RequestPriority};
 use crate::refusal::{self, ProxyRefusal};
+use crate::throttle::{HasCredentials, ThrottledSource};
 
 impl PresenceSide {
     /// Sends the request of a phone to the best manager, and keeps it for retries until a manager answers.
@@ -47,6 +48,9 @@ impl PresenceSide {
         }
         if self.managers.subscriber(request).is_some() {
             priority = RequestPriority::InLocalDialog;
+        } else if priority == RequestPriority::New && request.method() == Method::Subscribe {
+            priority =
+                RequestPriority::NewSubscription(ThrottledSource::of(from), HasCredentials::of(request));
         }
         let order = self.managers.order(request);
         let (admitted, refused) = self.with_pending(now, network, |pending, managers| {
@@ -62,6 +66,16 @@ impl PresenceSide {
             self.refuse_unadmitted(request, from, now, network);
             network.note(ProxyEvent::Completed(from));
         }
+    }
+
+    /// Returns whether this is the retransmission of a SUBSCRIBE that waits for its turn. In a burst most datagrams are.
+    pub fn is_queued(&self, request: &Message, from: &Flow) -> bool {
+        if self.pending.queued() == 0 {
+            return false;
+        }
+        request
+            .checked()
+            .is_ok_and(|checked| self.pending.is_queued(InnerBranch::of(request, &checked, from).key))
     }
 
     /// Answers 503 to a request that goes to no manager, unless an earlier copy of it may be stored.
@@ -170,6 +184,7 @@ impl PresenceSide {
     ) -> (T, Vec<RefusedOwnRequest>) {
         let managers = self.healths(now);
         let result = change(&mut self.pending, &managers);
+        self.pending.send_queued(&managers, now);
         let mut refused = SmallVec::<[Bytes; 1]>::new();
         while let Some(output) = self.pending.poll_output() {
             match output {

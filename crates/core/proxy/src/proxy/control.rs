@@ -46,6 +46,11 @@ impl Proxy {
         self.presence.pending.len()
     }
 
+    /// Returns the number of new SUBSCRIBEs that wait for their turn.
+    pub fn queued_subscribes(&self) -> usize {
+        self.presence.pending.queued()
+    }
+
     /// Returns the number of UDP flows that are kept open.
     pub fn kept_flows(&self) -> usize {
         self.presence.kept_flows.len()

@@ -109,9 +109,9 @@ limits! {
     /// The longest time from the first to the last byte of a message: its connection is closed.
     /// Metric: vedette_dispatcher_connections_closed_total{reason="slow_sender"}.
     message_wait_ms: Milliseconds => dispatcher.message_wait, default("32000"), floor(100), not_zero();
-    /// Pending requests at one dispatcher: 503, outside dialogs from nine tenths on.
+    /// Pending requests at one dispatcher: 503, outside dialogs from nine tenths on. A burst of new SUBSCRIBEs waits in eight tenths.
     /// Metric: vedette_dispatcher_queue_full_total{queue="window"}.
-    window: usize => proxy.window, default("65536"), floor(10), not_zero(), reloadable();
+    window: usize => proxy.window, default("262144"), floor(10), not_zero(), reloadable();
     /// Phones on UDP with a keep-alive at one dispatcher: other phones get no keep-alives.
     /// Metric: vedette_dispatcher_queue_full_total{queue="kept_flows"}.
     kept_flows: usize => proxy.kept_flows, default("100000");
@@ -182,13 +182,13 @@ limits! {
     dns_timeout_ms: Milliseconds => dispatcher.lookup, default("2000"), floor(10), read_by(Reader::DISPATCHER_AND_MANAGER);
     /// Bytes of pending requests: 503.
     /// Metric: vedette_dispatcher_queue_full_total{queue="window"}.
-    window_bytes: Size => proxy.window_bytes, default(r#""128MiB""#), floor(64 << 10), not_zero(), reloadable();
+    window_bytes: Size => proxy.window_bytes, default(r#""256MiB""#), floor(64 << 10), not_zero(), reloadable();
     /// Requests waiting for billing, the log or the catalogue, per group: 503, or UNAVAILABLE.
     /// Metric: vedette_manager_full_total{bound="pending"}.
     pending: usize => agent.pending, default("16384"), not_zero();
     /// Stored answers for retransmissions, per group: 503.
     /// Metric: vedette_manager_full_total{bound="server_transactions"}.
-    server_transactions: usize => agent.server_transactions, default("200000"), not_zero();
+    server_transactions: usize => agent.server_transactions, default("400000"), not_zero();
     /// Unanswered NOTIFYs, per group: further NOTIFYs wait, and then carry the newest state. After 1.5 s a NOTIFY counts a quarter,
     /// and such NOTIFYs take at most half of the room.
     /// Metric: vedette_manager_full_total{bound="client_transactions"}.
