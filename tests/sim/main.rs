@@ -197,12 +197,14 @@ fn a_phone_that_subscribes_key_by_key_after_a_reboot_gets_all_keys_at_its_quota(
     }
 }
 
-/// In this seed a manager joins while one dispatcher is cut off, and meets that dispatcher after the death of the other.
+/// In these seeds a manager starts while one dispatcher is away, and meets that dispatcher after the death of the other.
 #[test]
 fn a_dispatcher_that_a_new_manager_meets_late_replaces_no_dead_dispatcher() {
-    let run = world::run(12191, Options::default());
+    for seed in [1166, 12191] {
+        let run = world::run(seed, Options::default());
 
-    assert_eq!(run.violation.map(|violation| violation.to_string()), None);
+        assert_eq!(run.violation.map(|violation| violation.to_string()), None, "seed {seed}");
+    }
 }
 
 /// In this seed the first change after the restart follows the phone's keep-alive.

@@ -24,6 +24,7 @@ const REFUSED_SETTINGS: &str = "refused-settings";
 #[derive(Clone, Debug, Default)]
 pub struct ProcessRegister {
     entries: BTreeMap<(ProcessRole, String), Entry>,
+    first_contact: Option<Duration>,
 }
 
 /// What a process reports with each ping or probe.
@@ -66,7 +67,7 @@ struct Entry {
     contact: ProcessContact,
     connected_since: Duration,
     last_seen: Duration,
-    /// The first known start; `None` if this process is older than the register, or has replaced another process.
+    /// The first known start; `None` if this process is not new, or has replaced another process.
     new_since: Option<Duration>,
     /// The absent listeners that the process had within `MAX_ADDRESS_MOVE`, each with the last contact at which it had the listener.
     moving: BTreeMap<String, Duration>,
@@ -76,9 +77,12 @@ impl ProcessRegister {
     /// Records a contact. Returns false if the register was full, and has dropped the process with the oldest contact.
     pub fn record(&mut self, contact: ProcessContact, now: Duration) -> bool {
         let key = (contact.role, contact.name.clone());
+        // To a manager that has just started, the processes that the other managers know appear one after the other.
+        let is_new = now > *self.first_contact.get_or_insert(now) + MAX_SILENCE;
         let known = self.entries.get(&key);
         // The first contact is not the start. A new manager may meet an old process late, and would take it for a replacement.
-        let new_since = known.map_or(now.checked_sub(contact.uptime), |known| known.new_since);
+        let started_at = now.saturating_sub(contact.uptime);
+        let new_since = known.map_or(is_new.then_some(started_at), |known| known.new_since);
         let connected = known.filter(|known| known.silent_for(now) <= MAX_SILENCE);
         let connected_since = connected.map_or(now, |known| known.connected_since);
         // The first contacts after a break may have waited in a queue, and then they report a loss of long ago.
