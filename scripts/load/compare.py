@@ -88,7 +88,7 @@ class Burst:
 
 BURSTS = [
     Burst("power", "the power returns, 20 keys a phone", "all_lamps_right_s", "power --phones {users} --prefix o --patience 32", True),
-    Burst("crowd", "one extension with 2,000 watchers", "publish_to_last_notify_p50_ms", "fanout -p 1 -F 2000 --rate 1 -d 3 --sockets 2000"),
+    Burst("crowd", "one user with 2,000 watchers", "publish_to_last_notify_p50_ms", "fanout -p 1 -F 2000 --rate 1 -d 3 --sockets 2000"),
 ]
 
 
