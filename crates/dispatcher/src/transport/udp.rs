@@ -6,6 +6,7 @@
 use std::collections::VecDeque;
 use std::io;
 use std::net::SocketAddr;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -36,9 +37,9 @@ struct Waiting {
 
 /// Datagrams sent in one call. A larger batch is sent in parts without waiting for its end.
 const AT_ONCE: usize = 64;
-/// Batches that are read before the other tasks run. With fewer, a burst of requests would overflow the socket while a manager in this
-/// process has its turn, and the kernel would also drop the responses to NOTIFYs.
-const BATCHES_PER_TURN: usize = 32;
+/// How long a port is read before the other tasks run. With one batch a turn, a burst would overflow the socket while a manager in this
+/// process has its turn. With a fixed number of batches, a slow processor would delay the pings until the managers close their connections.
+const TURN: Duration = Duration::from_millis(5);
 
 impl UdpPort {
     /// `limit`: bytes that may wait.
@@ -134,11 +135,12 @@ impl UdpPort {
         if self.sources.is_some() {
             buffers = buffers.with_local_addresses();
         }
-        let mut batches = 0;
+        let mut worked = Duration::ZERO;
         loop {
             if std::future::poll_fn(|cx| self.socket.poll_recv_ready(cx)).await.is_err() {
                 continue;
             }
+            let began = Instant::now();
             let mut guard = None;
             // The socket is empty, or reports the ICMP error of an earlier datagram and remains usable.
             let received = datagrams::receive(&self.socket, &mut buffers, |bytes, from, local| {
@@ -151,9 +153,9 @@ impl UdpPort {
             drop(guard);
             // An empty socket makes this task wait anyway, and a yield costs a system call.
             let is_empty = received.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock);
-            batches = if is_empty { 0 } else { batches + 1 };
-            if batches == BATCHES_PER_TURN {
-                batches = 0;
+            worked = if is_empty { Duration::ZERO } else { worked + began.elapsed() };
+            if worked >= TURN {
+                worked = Duration::ZERO;
                 tokio::task::yield_now().await;
             }
         }
