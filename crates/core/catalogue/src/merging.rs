@@ -4,6 +4,7 @@
 use proto::v1::{AddressChange, Person, Renumber};
 
 use crate::BadChangeKind::{Conflict, Invalid};
+use crate::records::MAX_ADDRESSES;
 use crate::records::merging::merged;
 use crate::succession::{has_number, scim_id};
 use crate::{BadChange, Editor, domain_of};
@@ -47,6 +48,12 @@ impl Editor<'_> {
                 "delete one of these users there first",
             ));
         }
+        if moving.addresses.len() + staying.addresses.len() > MAX_ADDRESSES {
+            return Err(Conflict.because(
+                format!("the two entries have more than {MAX_ADDRESSES} aliases together"),
+                "remove some first",
+            ));
+        }
         Ok(MergePlan { moving, staying })
     }
 }
@@ -63,7 +70,56 @@ impl MergePlan {
             to: self.staying.address.clone(),
             revision: self.moving.revision,
             merged_revision: self.staying.revision,
+            closes_sip_login: false,
         };
         Renumber { changes: vec![change] }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proto::v1::catalogue_change::Kind;
+    use proto::v1::{Pass, PassKind, Role};
+
+    use super::*;
+    use crate::testing::{applied, company, editor};
+
+    const ANNA: &str = "101@lab.test";
+    const CAROL: &str = "carol@lab.test";
+
+    #[test]
+    fn an_invitation_ends_if_the_merge_raises_its_role() {
+        for (invited, other, role, expected) in [
+            (CAROL, ANNA, Role::Administrator, 0),
+            (ANNA, CAROL, Role::Administrator, 0),
+            (CAROL, ANNA, Role::User, 1),
+        ] {
+            let [invited, mut other] =
+                [invited, other].map(|address| company().catalogue.person(address).unwrap());
+            other.set_role(role);
+            let invitation = Pass {
+                key: b"key"[..].into(),
+                kind: PassKind::Invitation.into(),
+                address: invited.address,
+                person: invited.id,
+                ..Pass::default()
+            };
+            let tenancy = applied(&applied(&company(), Kind::SetPerson(other)), Kind::AddPass(invitation));
+
+            let merge = editor(&tenancy).merge(ANNA, CAROL).unwrap();
+            let tenancy = applied(&tenancy, Kind::Renumber(merge.command()));
+
+            assert_eq!(tenancy.catalogue.credentials_of(ANNA).count(), expected);
+        }
+    }
+
+    #[test]
+    fn a_merge_that_would_drop_an_alias_is_refused() {
+        let addresses = (0..MAX_ADDRESSES).map(|number| format!("9{number}@lab.test")).collect();
+        let anna = Person { addresses, ..company().catalogue.person(ANNA).unwrap() };
+        let tenancy = applied(&company(), Kind::SetPerson(anna));
+
+        assert!(editor(&tenancy).merge(ANNA, "bob@lab.test").is_err());
+        assert!(editor(&tenancy).merge(ANNA, CAROL).is_ok());
     }
 }

@@ -150,6 +150,7 @@ impl Editor<'_> {
             to: to.to_owned(),
             revision: person.revision,
             merged_revision,
+            closes_sip_login: false,
         })
     }
 

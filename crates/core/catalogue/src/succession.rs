@@ -14,6 +14,8 @@ pub const UNNAMED: &str = "";
 const MAX_SUPPLIERS: usize = 8;
 /// The hashes in `confirmed_rows`. Above: the oldest is removed.
 const MAX_CONFIRMED: usize = 12;
+/// What lists call a desk without a user.
+const VACANCIES: [&str; 6] = ["vacant", "spare", "unassigned", "unused", "unbesetzt", "nicht belegt"];
 /// The supplier of Entra's exports. Its ids are GUIDs, which SCIM may send too.
 pub const ENTRA: &str = "file:entra";
 
@@ -104,7 +106,7 @@ pub fn confirm(person: &mut Person, hash: u64) {
 
 /// Records a name and a mail address that a source has for the person, as far as the person has others.
 pub fn confirm_texts(person: &mut Person, name: &str, mail: &str) {
-    if is_other_name(&person.name, name) {
+    if is_other_name(&person.name, name) && is_name_of_person(name) {
         confirm(person, name_hash(name));
     }
     if !mail.is_empty() && mail != person.email {
@@ -134,7 +136,7 @@ pub fn is_extension(address: &str) -> bool {
 
 /// Returns whether an entry is only a number, such as a phone for which a PBX has vouched.
 pub fn is_desk(person: &Person) -> bool {
-    !is_name(&person.name) && !has_role_or_login(person) && !person.is_missing && has_number(person)
+    !is_name_of_person(&person.name) && !has_role_or_login(person) && !person.is_missing && has_number(person)
 }
 
 pub fn has_role_or_login(person: &Person) -> bool {
@@ -182,6 +184,10 @@ fn words_in(plain: &str) -> impl Iterator<Item = &str> {
 /// A PBX has a number or a dash for an extension without a name.
 pub fn is_name(text: &str) -> bool {
     text.contains(char::is_alphabetic)
+}
+
+pub fn is_name_of_person(text: &str) -> bool {
+    is_name(text) && !VACANCIES.iter().any(|word| text.eq_ignore_ascii_case(word))
 }
 
 /// Removes what the next user of an address must not inherit. The new id ends sessions and tokens.

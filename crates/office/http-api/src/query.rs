@@ -190,7 +190,7 @@ pub struct ImportQuery {
     pub same: Option<String>,
     /// The waiting rows that describe another person. The person who has their address stays, without that address.
     pub different: Option<String>,
-    /// The source has numbered its people anew: answers `same` to each question with the event `new_id`.
+    /// The source has given its people new ids: answers `same` to each question with the event `new_id`.
     #[serde(default, deserialize_with = "flag", skip_serializing_if = "std::ops::Not::not")]
     pub new_ids: bool,
     /// As `different`, but the person who has their address is erased.

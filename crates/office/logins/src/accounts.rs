@@ -92,7 +92,9 @@ pub fn bind(
                 tenancy.catalogue.with_mail(&mail).filter(|person| person.email == mail && is_member(person));
             // A deactivated leaver may still have the mail address that the company has given to a newcomer.
             let (blocked, active): (Vec<_>, Vec<_>) = found.partition(catalogue::is_blocked);
-            let found = if active.is_empty() { blocked } else { active };
+            // Only the provider shows that there is a newcomer. Otherwise the blocked person could log in as the other entry.
+            let has_newcomer = active.iter().any(|person| catalogue::succession::scim_id(person).is_some());
+            let found = if has_newcomer { active } else { [active, blocked].concat() };
             let person = only(found).ok_or_else(|| LoginRefusal::MailUnmatched(mail.clone()))?;
             // A mail address can pass to another employee; a subject cannot. The identity of a former provider is replaced.
             if person.identity.as_ref().is_some_and(|bound| bound.issuer == user.identity.issuer) {

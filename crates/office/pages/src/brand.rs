@@ -58,7 +58,7 @@ pub enum BadBrand {
         "`http.brand.name`: {0:?} does not fit the header: write one line of up to {MAX_NAME_CHARACTERS} characters"
     )]
     Name(String),
-    #[error("`http.brand.colour`: {0:?} is no colour: write it like \"#0a7d6b\", with the quotes")]
+    #[error("`http.brand.colour`: {0:?} is no colour: write it like \"#1d5fbf\", with the quotes")]
     Colour(String),
     #[error("`http.brand.logo`: cannot read {0:?}: {1}")]
     UnreadableLogo(PathBuf, io::Error),

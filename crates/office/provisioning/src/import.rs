@@ -84,7 +84,7 @@ pub struct ImportOptions {
     /// An upgrade is not finished, so the catalogue can neither merge nor store a `Provenance`.
     pub is_at_level_4: bool,
     /// No person of these domains is hidden, moved or erased; see [`Importer::plan_unattended`].
-    pub held_domains: BTreeSet<String>,
+    pub paused_domains: BTreeSet<String>,
     /// Who imports. That person keeps the access that is needed to undo the import.
     pub actor: String,
     /// The addresses of stored lists. Their holders are not erased, because the erasure would remove the list.
@@ -184,14 +184,17 @@ impl Importer<'_> {
         if plan.upset_domains.is_empty() {
             return plan;
         }
-        let options = ImportOptions { held_domains: plan.upset_domains, ..options.clone() };
-        let mut held = self.plan(rows(), &options, new_id);
-        let tenants: BTreeSet<_> =
-            options.held_domains.iter().filter_map(|domain| self.editor.tenancy.tenant_of(domain)).collect();
-        held.problems.splice(..0, tenants.into_iter().map(|tenant| {
+        let options = ImportOptions { paused_domains: plan.upset_domains, ..options.clone() };
+        let mut paused = self.plan(rows(), &options, new_id);
+        let tenants: BTreeSet<_> = options
+            .paused_domains
+            .iter()
+            .filter_map(|domain| self.editor.tenancy.tenant_of(domain))
+            .collect();
+        paused.problems.splice(..0, tenants.into_iter().map(|tenant| {
             format!("{tenant}: more than a fifth of the people would be hidden, moved or erased within a day; check `vedette ctl --tenant {tenant} people import --from accounts --hide-missing --preview`, and repeat it with --confirm")
         }));
-        held
+        paused
     }
 }
 
@@ -204,7 +207,7 @@ impl ImportOptions {
         self.is_complete
             && self.hides_missing
             && !self.spares(address)
-            && !self.held_domains.contains(domain_of(address))
+            && !self.paused_domains.contains(domain_of(address))
     }
 
     /// Returns whether a person is neither hidden nor blocked.
@@ -318,7 +321,8 @@ pub fn extensions_in(address: &str) -> impl Iterator<Item = &str> {
 fn why_skipped(row: &PlannedRow) -> String {
     let texts: Vec<_> = [&*row.address, &*row.name].into_iter().filter(|text| !text.is_empty()).collect();
     let verb = if row.waits { "waits for a decision:" } else { "is skipped, because" };
-    format!("line {} ({}) {verb} {}", row.line, texts.join(", "), row.detail)
+    let whom = if texts.is_empty() { String::new() } else { format!(" ({})", texts.join(", ")) };
+    format!("line {}{whom} {verb} {}", row.line, row.detail)
 }
 
 /// Keeps the first warnings, and adds one that counts the others.

@@ -88,7 +88,7 @@ impl Importer<'_> {
         );
         let known = people.find(|person| person.billing_tenant == new.billing_tenant)?;
         Some(format!(
-            "{} has the person id of {}, and is a second person, because only `AccountList` shows a move; if the person has moved, set the role anew and erase the former address",
+            "{} has the person id of {}, and is a second person, because only `AccountList` shows a move; if the person has moved, set the role again and erase the former address",
             new.address, known.address
         ))
     }
@@ -235,15 +235,17 @@ mod tests {
     }
 
     #[test]
-    fn another_id_erases_the_former_holder() {
+    fn another_id_with_another_name_erases_the_former_holder() {
         let tenancy = with_administrator("1");
+        let mut successor = account("zoe", "2");
+        successor.holder.as_mut().unwrap().name = "Nina".into();
 
-        let plan = importer(&tenancy).supply(&[account("zoe", "2")], complete(), || 9);
+        let plan = importer(&tenancy).supply(&[successor], complete(), || 9);
 
         let erasing = applied(&tenancy, Kind::SetPerson(plan.erasures[0].0.clone()));
         assert_eq!(importer(&erasing).supply(&[account("zoe", "2")], complete(), || 9).people().count(), 0);
         let next = zoe(&stored(&tenancy, plan));
-        assert_eq!((&*next.supplier_id, &*next.name, next.role()), ("2", "", Role::User));
+        assert_eq!((&*next.supplier_id, &*next.name, next.role()), ("2", "Nina", Role::User));
     }
 
     #[test]

@@ -26,8 +26,6 @@ use super::{Object, ROOT, ScimError, ScimType};
 const MAX_SCANNED: u32 = 2_000;
 /// The attempts of a write while other writes change the same person.
 const MAX_ATTEMPTS: usize = 4;
-/// A longer work number is a public number, which colleagues may share.
-const MAX_EXTENSION_DIGITS: usize = 6;
 
 /// The users that the token of a request opens.
 pub struct Users {
@@ -221,7 +219,7 @@ impl Users {
         ) {
             return Ok(planned.person);
         }
-        let reason = format!("{}: {}", planned.address, planned.detail);
+        let reason = format!("{}: {}", planned.address, planned.detail.trim_end_matches(['?', '.']));
         let hint = "an administrator answers on the page People, or with `vedette ctl people questions`; then send the request again";
         Err(ApiError::new(StatusCode::CONFLICT, reason, hint).into())
     }
@@ -333,7 +331,7 @@ impl UserAttributes {
             return sheets::marked_extension(typed).ok().map(ScimNumber::Extension);
         }
         let number = sheets::business_phone(self.entry("phoneNumbers", "work")?["value"].as_str()?).ok()?;
-        if (1..=MAX_EXTENSION_DIGITS).contains(&number.len()) {
+        if (1..=notation::MAX_EXTENSION_DIGITS).contains(&number.len()) {
             return Some(ScimNumber::Work(number));
         }
         number.starts_with('+').then_some(ScimNumber::Public(number))

@@ -100,6 +100,7 @@ mod tests {
             to: "205@lab.test".into(),
             revision: 1,
             merged_revision: 0,
+            closes_sip_login: false,
         }];
         for change in [Kind::SetPerson(person), Kind::Renumber(Renumber { changes })] {
             catalogue.apply(vec![catalogue::change(change)], 0).unwrap();

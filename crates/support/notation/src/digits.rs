@@ -2,6 +2,8 @@
 
 /// Digits of the longest number. E.164 has 15; prefixes and feature codes may precede them.
 pub const DIGITS: usize = 32;
+/// A longer number in an address book is a public or a mobile number, which colleagues may share.
+pub const MAX_EXTENSION_DIGITS: usize = 6;
 /// What precedes a country code.
 const INTERNATIONAL: [&str; 3] = ["+", "00", "011"];
 

@@ -32,9 +32,7 @@ mod tokens;
 
 pub use bad_input::{BadInput, quoted};
 pub use cell::{is_id, is_placeholder, without_decimals};
-pub use digits::is_dash;
-pub use digits::is_separator;
-pub use digits::normalise_number;
+pub use digits::{MAX_EXTENSION_DIGITS, is_dash, is_separator, normalise_number};
 pub use domain::{domain, is_domain};
 pub use duration::{TimeUnit, duration, whole_number};
 pub use hours::Hours;

@@ -13,7 +13,7 @@ use crate::table::{Names, Row};
 /// As in `auth.proto`, in characters.
 const MAX_TEXT: usize = 128;
 
-const NAME: [&str; 9] = [
+const NAME: [&str; 11] = [
     "name",
     "displayname",
     "fullname",
@@ -23,15 +23,34 @@ const NAME: [&str; 9] = [
     "mitarbeiter",
     "extname",
     "nomcomplet",
+    "worker",
+    "lastnamefirstname",
 ];
-const FIRST_NAME: [&str; 7] =
-    ["firstname", "givenname", "forename", "vorname", "prénom", "directoryfirstname", "fname"];
-const LAST_NAME: [&str; 8] =
-    ["lastname", "surname", "familyname", "nachname", "familienname", "nom", "directorylastname", "lname"];
+const FIRST_NAME: [&str; 8] = [
+    "firstname",
+    "givenname",
+    "forename",
+    "vorname",
+    "prénom",
+    "directoryfirstname",
+    "fname",
+    "firstnamelegal",
+];
+const LAST_NAME: [&str; 9] = [
+    "lastname",
+    "surname",
+    "familyname",
+    "nachname",
+    "familienname",
+    "nom",
+    "directorylastname",
+    "lname",
+    "lastnamelegal",
+];
 /// Not the caller id of outgoing calls, which has the name of the company.
 const CALLER_ID: [&str; 4] = ["effectivecalleridname", "calleridname", "cidname", "callerid"];
 const DEPARTMENT: [&str; 5] = ["department", "dept", "abteilung", "département", "team"];
-const EMAIL: [&str; 10] = [
+const EMAIL: [&str; 11] = [
     "email",
     "emailaddress",
     "mail",
@@ -42,10 +61,21 @@ const EMAIL: [&str; 10] = [
     "userprincipalname",
     "benutzerprinzipalname",
     "adressedemessagerie",
+    "emailprimarywork",
 ];
 /// Those of FreePBX and FusionPBX. The mailbox of a boss may be sent to a secretary, so only imports, which have a preview, use them.
 const VOICEMAIL_EMAIL: [&str; 2] = ["voicemailemail", "voicemailmailto"];
-const IMPORTED_ID: [&str; 5] = ["personid", "employeeid", "employeenumber", "personalnummer", "objectid"];
+const IMPORTED_ID: [&str; 9] = [
+    "personid",
+    "employeeid",
+    "employeenumber",
+    "personalnummer",
+    "objectid",
+    "employeeno",
+    "staffnumber",
+    "staffid",
+    "persnr",
+];
 
 /// A field of [`AccountHolder`].
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -217,6 +247,10 @@ impl HolderColumns {
                         field.check(&format!("{given} {whole}"))?
                     }
                     "" => field.check(&format!("{given} {family}"))?,
+                    // A column `Employee` may have the staff number.
+                    _ if !family.is_empty() && !whole.contains(char::is_alphabetic) => {
+                        field.check(&format!("{given} {family}"))?
+                    }
                     // Beside a column of last names and none of first names, `name` is the first name.
                     _ if self.first_name.is_empty() && !has_words(&whole, &family) => {
                         field.check(&format!("{whole} {family}"))?

@@ -19,7 +19,7 @@ pub fn marked_extension(text: &str) -> Result<String, String> {
 /// Reads the number in an address book: the extension of `+43 1 234 x101`, and else the whole number.
 pub fn business_phone(text: &str) -> Result<String, String> {
     let text = with_ascii_digits(text.trim()).to_lowercase();
-    let marks = ["ext=", "ext.", "ext", "x", "dw", "poste", " #"];
+    let marks = ["extension", "ext=", "ext.", "ext:", "ext", "x", "dw", "nst.", "nst", "poste", " #"];
     let extension = marks
         .iter()
         .filter_map(|mark| text.rsplit_once(mark))

@@ -4,15 +4,15 @@ use proto::v1::{Person, Provenance, Role};
 
 use super::MAX_ADDRESSES;
 use crate::account::is_blocked;
-use crate::succession::{
-    SCIM, confirm, confirm_texts, is_name, named_by, scim_id, set_record, supplier_record,
-};
+use crate::succession::{SCIM, confirm, confirm_texts, is_name_of_person, named_by, scim_id, set_record};
 
 /// Returns the record after a merge. It has the id and the log-in of `moving`, and the account of `staying`.
 pub(crate) fn merged(moving: Person, staying: Person) -> Person {
-    let rank = |person: &Person| (is_name(&person.name), !person.is_missing, named_by(person));
+    let rank = |person: &Person| (is_name_of_person(&person.name), !person.is_missing, named_by(person));
     let (named, other) =
         if rank(&moving) > rank(&staying) { (&moving, &staying) } else { (&staying, &moving) };
+    // A source has one id for a person, and that of a hidden entry is from an earlier employment.
+    let (current, earlier) = if staying.is_missing { (&moving, &staying) } else { (&staying, &moving) };
     let bound = if moving.identity.is_some() { &moving } else { &staying };
     let role = [Role::Administrator, Role::Reception]
         .into_iter()
@@ -24,7 +24,8 @@ pub(crate) fn merged(moving: Person, staying: Person) -> Person {
         department: first_of(&named.department, &other.department),
         email: first_of(&named.email, &other.email),
         role: role.into(),
-        supplier_id: first_of(&staying.supplier_id, &moving.supplier_id),
+        supplier_id: first_of(&current.supplier_id, &earlier.supplier_id),
+        suppliers: earlier.suppliers.clone(),
         password_hash: first_of(&moving.password_hash, &staying.password_hash),
         identity: bound.identity.clone(),
         identity_oid: bound.identity_oid.clone(),
@@ -43,9 +44,7 @@ pub(crate) fn merged(moving: Person, staying: Person) -> Person {
     }
     person.addresses.extend_from_slice(&moving.addresses);
     person.addresses.truncate(MAX_ADDRESSES);
-    for record in
-        moving.suppliers.iter().filter(|record| supplier_record(&staying, &record.supplier).is_none())
-    {
+    for record in &current.suppliers {
         set_record(&mut person, record);
     }
     if let Some(id) = scim_id(&staying)

@@ -112,12 +112,15 @@ impl Catalogue {
                 }
                 Some(other) if other.revision == change.merged_revision && !self.is_closed(&change.to) => {
                     self.remove(&other);
-                    self.pass_credentials(&other, person.id);
-                    merged(person, other)
+                    let result = merged(person.clone(), other.clone());
+                    self.pass_credentials(&person, &result);
+                    self.pass_credentials(&other, &result);
+                    result
                 }
                 _ => return Err(CatalogueRefusal::Changed),
             };
-            let person = Person { revision: self.version, ..person };
+            let mut person = Person { revision: self.version, ..person };
+            person.is_sip_login_closed |= change.closes_sip_login;
             self.insert(&person);
             let from = PresentityKey::restored(&change.from);
             let to = PresentityKey::restored(&change.to);
@@ -134,14 +137,14 @@ impl Catalogue {
         Ok(())
     }
 
-    /// Gives the tokens of a merged entry to the person with this id. Its invitation ends, because that would open a higher role than the
-    /// one for which it was made.
-    fn pass_credentials(&mut self, entry: &Person, id: u64) {
+    /// Gives the credentials of a merged entry to the result. An invitation ends if it would open another role than it was made for.
+    fn pass_credentials(&mut self, entry: &Person, result: &Person) {
         let credentials: Vec<_> = self.credentials_of(&entry.address).cloned().collect();
         for credential in credentials {
             self.remove_credential(&credential.key);
-            if credential.kind() == PassKind::Token && credential.person == entry.id {
-                self.insert_credential(Pass { person: id, ..credential });
+            let stays_valid = credential.kind() == PassKind::Token || entry.role == result.role;
+            if stays_valid && credential.person == entry.id {
+                self.insert_credential(Pass { person: result.id, ..credential });
             }
         }
     }

@@ -680,6 +680,7 @@ impl Leader {
     fn renumber(&mut self, moves: &[(&str, &str)]) {
         let changes = moves.iter().map(|&(from, to)| v1::AddressChange {
             merged_revision: 0,
+            closes_sip_login: false,
             from: from.into(),
             to: to.into(),
             revision: self.catalogue.person(from).unwrap().revision,

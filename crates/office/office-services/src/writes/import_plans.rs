@@ -52,7 +52,8 @@ pub async fn store(
         catalogue.store_people(erasures, &write.part("erasures"), &mut |_, _| {}, &mut may_continue).await?;
         while_wanted(wait_for_erasures(link, &erased), &mut may_continue).await?;
     }
-    if !plan.renumberings.is_empty() {
+    let last_move = plan.renumberings.last().and_then(|command| command.changes.last()).cloned();
+    if last_move.is_some() {
         let commands = std::mem::take(&mut plan.renumberings);
         while_wanted(renumbering::store(link, write, commands), &mut may_continue).await?;
         plan.follow_renumberings(&catalogue.newest().await?.catalogue);
@@ -64,6 +65,10 @@ pub async fn store(
     if !plan.aliases.is_empty() {
         let changes = alias_changes(&catalogue.newest().await?.catalogue, plan.aliases);
         catalogue.store_people(changes, &write.part("aliases"), &mut |_, _| {}, &mut may_continue).await?;
+    }
+    // Wait last: the end of a move causes a comparison of the accounts, whose changes would conflict with the records above.
+    if let Some(change) = last_move {
+        link.api()?.ends_renumbering(&change.to, renumbering::MAX_WAIT).await;
     }
     Ok(())
 }

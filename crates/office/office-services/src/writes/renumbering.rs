@@ -18,9 +18,6 @@ pub const MAX_WAIT: Duration = Duration::from_secs(2);
 
 /// Stores the commands of a plan in their order.
 pub async fn store(link: &OfficeLink, write: &Write, commands: Vec<Renumber>) -> Result<(), Status> {
-    let Some(last) = commands.last().and_then(|command| command.changes.last()).cloned() else {
-        return Ok(());
-    };
     let lists = link.catalogue().all_lists().await?;
     let mut requests = Vec::new();
     for (number, command) in commands.into_iter().enumerate() {
@@ -31,7 +28,7 @@ pub async fn store(link: &OfficeLink, write: &Write, commands: Vec<Renumber>) ->
     for ChangeCatalogue { changes, audit, write } in requests {
         link.catalogue().change(write, changes, audit).await?;
     }
-    link.api()?.ends_renumbering(&last.to, MAX_WAIT).await;
+
     Ok(())
 }
 

@@ -1,7 +1,8 @@
 //! Compares the id, the name, the mail address and the number of a row with those of a person.
 
 use catalogue::succession::{
-    UNNAMED, has_id, is_extension, is_name, is_other_name, name_hash, name_words, scim_id,
+    SCIM, UNNAMED, has_id, is_desk, is_extension, is_name, is_name_of_person, is_other_name, name_hash,
+    name_words, scim_id,
 };
 use proto::v1::Person;
 
@@ -18,6 +19,22 @@ impl Row {
         has_id(person, &self.record.supplier, &self.record.id).or_else(of_level_3) == Some(false)
     }
 
+    /// Returns whether the `externalId` of SCIM is not the stored one, or not the one with which the person has left.
+    pub fn has_new_external_id(&self, person: &Person) -> bool {
+        if !self.is_scim() || self.record.id.is_empty() {
+            return false;
+        }
+        match person.provenance.as_ref().map_or(0, |provenance| provenance.leaver_id_hash) {
+            0 => has_id(person, SCIM, &self.record.id) == Some(false),
+            hash => hash != placement::hash(self.record.id.as_bytes()),
+        }
+    }
+
+    /// Returns whether the id differs, and the name too if the person has a name.
+    pub fn has_other_id_and_name(&self, person: &Person) -> bool {
+        self.has_other_id(person) && (self.has_other_name(person) || !is_name_of_person(&person.name))
+    }
+
     pub fn has_name(&self) -> bool {
         is_name(self.fields.name())
     }
@@ -25,11 +42,13 @@ impl Row {
     /// Returns whether both have names, and the row has neither the present name nor an earlier name of the person.
     pub fn has_other_name(&self, person: &Person) -> bool {
         let name = self.fields.name();
-        is_other_name(&person.name, name) && !person.confirmed_rows.contains(&name_hash(name))
+        is_other_name(&person.name, name)
+            && !is_desk(person)
+            && !person.confirmed_rows.contains(&name_hash(name))
     }
 
     pub fn has_same_name(&self, person: &Person) -> bool {
-        self.has_name() && is_name(&person.name) && !self.has_other_name(person)
+        self.has_name() && is_name(&person.name) && !is_desk(person) && !self.has_other_name(person)
     }
 
     /// Returns whether one name abbreviates the other, as a PBX does.
@@ -41,6 +60,11 @@ impl Row {
     pub fn has_part_of_name(&self, person: &Person) -> bool {
         let words = name_words(&person.name);
         name_words(self.fields.name()).iter().any(|word| words.contains(word))
+    }
+
+    /// Returns whether the names have no word in common.
+    pub fn has_foreign_name(&self, person: &Person) -> bool {
+        self.has_other_name(person) && !self.has_part_of_name(person)
     }
 
     pub fn has_same_mail(&self, person: &Person) -> bool {
@@ -62,6 +86,11 @@ impl Row {
         is_extension(&self.address)
             && is_extension(&person.address)
             && catalogue::names(person).all(|name| name != self.address)
+    }
+
+    /// Returns whether the row has an id, or the first mail address of the person.
+    pub fn has_new_key(&self, person: &Person) -> bool {
+        !self.record.id.is_empty() || self.fields.email.is_some() && person.email.is_empty()
     }
 
     /// Returns whether nothing but the number contradicts the person.

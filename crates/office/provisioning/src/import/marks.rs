@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use catalogue::succession::{SCIM, UNNAMED, has_id, has_left, scim_id};
+use catalogue::succession::{SCIM, UNNAMED, has_id, has_left, scim_id, supplier_record};
 use catalogue::{Editor, HIDDEN_BY_LIST};
-use proto::v1::{Person, Role, WaitingRow};
+use proto::v1::{Person, Role, SourceKind, WaitingRow};
 
 use super::rows::{Fate, MatchedBy, Outcome, Row, Wait};
 use super::{ImportOptions, ImportPlan, RowSource, stored_rows};
@@ -118,6 +118,15 @@ fn closes_sip_login(row: &Row, holder: &Person, mark: Option<&Mark>) -> bool {
     }
 }
 
+/// A deletion removes the `externalId`, and a provider may send that of a successor before the activation.
+pub(super) fn leaver_id_hash(leaver: &Person) -> u64 {
+    let stored = leaver.provenance.as_ref().map_or(0, |provenance| provenance.leaver_id_hash);
+    match supplier_record(leaver, SCIM) {
+        Some(record) if stored == 0 && !record.id.is_empty() => placement::hash(record.id.as_bytes()),
+        _ => stored,
+    }
+}
+
 impl Mark {
     pub fn apply(&self, person: &mut Person) {
         if self.hides && !person.is_missing {
@@ -126,6 +135,11 @@ impl Mark {
         }
         if self.loses_number {
             person.vouching = None;
+            // The next list of accounts would hide the person, whom the identity provider still employs.
+            if scim_id(person).is_some() {
+                person.is_supplied = false;
+                person.login_needs_account = false;
+            }
         }
         if self.hides
             && let Some(vouching) = &mut person.vouching
@@ -137,6 +151,13 @@ impl Mark {
         }
         if self.blocks {
             person.account.get_or_insert_default().is_blocked = true;
+        }
+        if self.loses_id.as_deref() == Some(SCIM) {
+            // As after a deletion. Otherwise the outdated list of a PBX, or a new user of this name, would bring the leaver back.
+            let hash = leaver_id_hash(person);
+            let provenance = person.provenance.get_or_insert_default();
+            provenance.set_named_by(SourceKind::Provider);
+            provenance.leaver_id_hash = hash;
         }
         match self.loses_id.as_deref() {
             Some(UNNAMED) => person.supplier_id.clear(),
@@ -164,12 +185,13 @@ impl Mark {
     fn yield_keys(&mut self, former: &Person, row: &Row) {
         if row.is_scim() && scim_id(former) == Some(row.record.resource_id) {
             self.loses_id = Some(SCIM.to_owned());
-            self.hides = true;
+            // The next list of accounts would show the person again, as a return.
+            self.hides |= !former.is_supplied;
             self.blocks = true;
         } else if has_id(former, &row.record.supplier, &row.record.id) == Some(true) {
             self.loses_id = Some(row.record.supplier.clone());
         }
-        // A customer of billing can type the mail address of a colleague who is still there.
-        self.loses_mail = row.has_same_mail(former) && (has_left(former) || self.hides || !row.is_account());
+        // A fax or a customer of billing may have the mail address of a colleague who is still there.
+        self.loses_mail = row.has_same_mail(former) && (has_left(former) || self.hides || self.blocks);
     }
 }

@@ -1,10 +1,12 @@
 //! Applies the rules of `docs/same-person.md` to the rows of any source.
 //!
-//! `cleaning` corrects misread values, `who` finds the person of each row, and `numbers` then gives the people their addresses. The result
-//! is the [`Outcome`] of each row. `sentences` has its words.
+//! `cleaning` corrects misread values, `who` finds the person of each row, and `question` decides whether that match is certain. `numbers`
+//! then gives the people their addresses, and `moves` plans the renumberings. The result is the [`Outcome`] of each row.
 
 mod cleaning;
+mod moves;
 mod numbers;
+mod question;
 mod who;
 
 use std::collections::BTreeMap;
@@ -43,7 +45,8 @@ pub(super) fn settle(
     matcher.mark_shared_keys(rows);
     matcher.clean(rows, plan);
     matcher.find_people(rows);
-    matcher.give_numbers(rows, plan)
+    matcher.give_numbers(rows);
+    matcher.renumber(rows, plan)
 }
 
 impl Matcher<'_> {

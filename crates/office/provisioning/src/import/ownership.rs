@@ -8,9 +8,6 @@ use proto::v1::{Person, SourceKind};
 
 use super::rows::Row;
 
-/// A longer telephone number is a public number, which colleagues may share.
-const MAX_EXTENSION_DIGITS: usize = 6;
-
 impl Row {
     /// Returns whether the row may change the name and the mail address of a person.
     pub fn owns_name(&self, person: &Person) -> bool {
@@ -33,7 +30,8 @@ impl Row {
 
     /// Returns whether the address of the row becomes the main address of its person.
     pub fn moves(&self, editor: Editor<'_>, person: &Person) -> bool {
-        self.asks_to_move(editor, person) && (!has_number(person) || self.owns_number(editor, person))
+        let is_seated = has_number(person) && !person.is_missing;
+        self.asks_to_move(editor, person) && (!is_seated || self.owns_number(editor, person))
     }
 
     /// Returns whether the row has another main address for its person.
@@ -45,7 +43,7 @@ impl Row {
         if !self.is_extension {
             // A telephone number in a directory is often outdated, so it replaces only a number from that directory.
             let is_short =
-                is_extension(&self.address) && self.address.find('@') <= Some(MAX_EXTENSION_DIGITS);
+                is_extension(&self.address) && self.address.find('@') <= Some(notation::MAX_EXTENSION_DIGITS);
             let may_replace =
                 !has_number(person) || has_left(person) || number_owner(editor, person) == Provider;
             return self.kind == Provider && self.record.resource_id == 0 && is_short && may_replace;
@@ -68,8 +66,11 @@ impl Row {
         if self.is_account() {
             person.is_missing
         } else if person.is_missing && (editor.has_accounts || !person.is_supplied) {
+            // The provider would never show an active user again whom a file has hidden.
+            let undoes_hiding = self.kind == File && scim_id(person).is_some() && !is_blocked(person);
+            let may_show = self.owns_name(person) || self.answers.is_same || undoes_hiding;
             // SCIM also sends changes of leavers, so of a known user only the activation counts.
-            (self.owns_name(person) || self.answers.is_same) && (self.record.resource_id == 0 || unblocks)
+            may_show && (self.record.resource_id == 0 || unblocks)
         } else {
             (unblocks || self.restores_user(person)) && is_blocked(person)
         }

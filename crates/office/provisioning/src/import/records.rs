@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use catalogue::BadChangeKind::Invalid;
 use catalogue::succession::{
-    SCIM, confirm, confirm_texts, is_desk, is_name, is_other_name, scim_id, set_record, supplier_record,
+    SCIM, confirm, confirm_texts, is_desk, is_name, is_name_of_person, is_other_name, scim_id, set_record,
+    supplier_record,
 };
 use catalogue::{
     BadChange, Catalogue, Continuity, Editor, HIDDEN_BY_LIST, SOURCE_NOTES, changed, is_blocked, names,
@@ -91,6 +92,7 @@ impl Recorder<'_> {
             self.settle_alias(&mut row);
         }
         let mut planned = self.preview(&row);
+        let is_of_other_request = row.stored.is_some() && self.options.source == RowSource::Scim;
         let result = match row.outcome.clone() {
             Outcome::Refused(bad) => Err(bad),
             Outcome::Describes if row.is_answered() && row.answers.is_same && row.answers.erases => {
@@ -99,7 +101,10 @@ impl Recorder<'_> {
             Outcome::Unreadable(problem) => Ok((RowAction::Refused, problem)),
             Outcome::Waits(wait) => {
                 let question = planned.question.as_ref().map(|question| question.text.clone());
-                Ok((RowAction::Skipped, sentences::wait(&wait).or(question).unwrap_or_default()))
+                Ok((
+                    RowAction::Skipped,
+                    sentences::wait(&wait, &planned.name).or(question).unwrap_or_default(),
+                ))
             }
             Outcome::Skipped(skip) => Ok((RowAction::Skipped, sentences::skip(&skip))),
             Outcome::PassedOver => Ok((RowAction::Skipped, "it is passed over on request".to_owned())),
@@ -113,6 +118,10 @@ impl Recorder<'_> {
         };
         let (action, detail) = result.unwrap_or_else(|bad| {
             let detail = bad.to_string();
+            // The row of a waiting user must not prevent a deactivation.
+            if is_of_other_request {
+                return (RowAction::Skipped, detail);
+            }
             self.plan.refusal.get_or_insert(bad);
             (RowAction::Refused, detail)
         });
@@ -207,12 +216,13 @@ impl Recorder<'_> {
             self.doubts.push(format!("line {}: {doubt}", row.line));
         }
         let is_undecided = !row.is_matched_by(MatchedBy::Id) && row.question.is_none();
-        if let Some(before) =
-            before.as_ref().filter(|before| is_undecided && is_other_name(&before.name, &person.name))
+        if let Some(before) = before
+            .as_ref()
+            .filter(|before| is_undecided && !is_desk(before) && is_other_name(&before.name, &person.name))
         {
             planned.holder.clone_from(&before.name);
             self.renames.push(format!(
-                "line {}: {} changes from {} to {}, and keeps forwards, rules, history, mail address and registered phones; if that is another person, answer that the two are different",
+                "line {}: {} changes from {} to {}, and keeps forwards, rules, history, mail address and registered phones; if that is another person, answer \"different\" in the preview, or erase the entry and import again",
                 row.line, person.address, before.name, person.name
             ));
         }
@@ -263,9 +273,9 @@ impl Recorder<'_> {
         let Some(stored) = stored else { return fields };
         // A leaver keeps the name, so that a return under another name is noticed, in whichever order SCIM sends the two.
         let keeps_name = !row.owns_name(stored) || row.deactivates();
-        fields
-            .name
-            .take_if(|name| is_name(&stored.name) && (keeps_name || !name.is_empty() && !is_name(name)));
+        fields.name.take_if(|name| {
+            is_name_of_person(&stored.name) && (keeps_name || !name.is_empty() && !is_name(name))
+        });
         fields.email.take_if(|_| keeps_name && !stored.email.is_empty());
         // The identity provider does not repeat a block, and a PBX still has the leaver's extension as enabled.
         if !row.is_scim() && is_blocked(stored) && fields.is_blocked == Some(false) {
@@ -385,6 +395,9 @@ impl Recorder<'_> {
         {
             provenance.unapplied_address.clear();
         }
+        if row.is_scim() {
+            provenance.leaver_id_hash = before.filter(|_| row.deactivates()).map_or(0, marks::leaver_id_hash);
+        }
         if row.displaces_unasked() && !self.options.is_confirmed {
             provenance.displaced_at = self.options.now;
         }
@@ -428,7 +441,7 @@ impl Recorder<'_> {
         let Some(before) = before else {
             if let Some(namesake) = row.namesake.as_ref().filter(|_| row.question.is_none()) {
                 return Some(format!(
-                    "{address} is a second person beside {} ({}); if both are one person, import a complete list, or merge them",
+                    "{address} is a second person beside {} ({}); if both are one person, merge them, or mark the list as complete in the preview",
                     person.name, namesake.address
                 ));
             }
@@ -453,7 +466,7 @@ impl Recorder<'_> {
         } else if row.outcome == Outcome::Describes && row.asks_to_move(self.editor, before) {
             let owner = source_name(number_owner(self.editor, before));
             Some(format!(
-                "{address} does not move to {}, because the number comes from {owner}; change it there",
+                "{address} does not move to {}, because the number comes from {owner}; change it there, or answer \"same\" if that source is not used any more",
                 row.address
             ))
         } else if row.has_other_name(before) && before.name == person.name {
@@ -472,8 +485,7 @@ impl Recorder<'_> {
                 "{address} does not move to {}, because only a column of extensions moves a person; import the list of the PBX, change the extension by hand, or choose that meaning for a column with numbers such as 104 or x104",
                 row.address
             ))
-        } else if row.outcome == Outcome::Moves && self.editor.has_accounts && stored_ha1s(person).is_empty()
-        {
+        } else if row.leaves_number() && self.editor.has_accounts && stored_ha1s(person).is_empty() {
             Some(format!(
                 "{address} has no SIP password after the move; set one unless the PBX checks the passwords"
             ))

@@ -15,6 +15,10 @@ pub(super) fn question(row: &Row, name: &str, Question { person, event, holder }
     let key = shared_key(row, person);
     let source = source_name(row.kind);
     let (event_name, story) = match event {
+        Event::ReturnsRenamed | Event::RenamedAfterReturn if !row.has_other_name(person) => (
+            "returns_renamed",
+            format!("{known} had left, and is back in {source} under a new id, as {listed}."),
+        ),
         Event::ReturnsRenamed => {
             ("returns_renamed", format!("{known} has left, and {key} has returned as {listed}."))
         }
@@ -41,7 +45,7 @@ pub(super) fn question(row: &Row, name: &str, Question { person, event, holder }
     let mut text = if may_be_same {
         format!("{story} Is this the same person?")
     } else {
-        format!("{story} They are two people: does {name} get the number?")
+        format!("{story} They are two people. The answer \"different\" gives {name} the number.")
     };
     if !holder.is_empty() {
         text += &format!(" With either answer {holder} may lose {number}.");
@@ -50,10 +54,10 @@ pub(super) fn question(row: &Row, name: &str, Question { person, event, holder }
 }
 
 /// Returns why a row without a question of its own waits.
-pub(super) fn wait(wait: &Wait) -> Option<String> {
+pub(super) fn wait(wait: &Wait, mover: &str) -> Option<String> {
     Some(match wait {
         Wait::Answer => return None,
-        Wait::Holder { name, refusal: None } => format!("{} still has this number; answer or correct the row of that person first", label(name)),
+        Wait::Holder { name, refusal: None } => format!("{} gets this number when {} has moved away; answer or correct the row of that person first", label(mover), label(name)),
         Wait::Holder { name, refusal: Some(bad) } => format!("{} has this number, and cannot move away: {bad}", label(name)),
         Wait::Confirmation => "more than a fifth of the people would be moved, hidden or erased within a day, which needs a confirmation".to_owned(),
     })
@@ -62,7 +66,7 @@ pub(super) fn wait(wait: &Wait) -> Option<String> {
 pub(super) fn skip(skip: &Skip) -> String {
     match skip {
         Skip::NoNumber => "it has no number of its own, and no person has its id, mail address or name".to_owned(),
-        Skip::HasLeft => "this person has left according to another source; if that is wrong, answer that it is the same person, or a different one".to_owned(),
+        Skip::HasLeft => "this person has left according to another source; if that is wrong, import the row with the answer \"same\" or \"different\"".to_owned(),
         Skip::Ambiguous => "another source gives this number to a colleague, and the name is not unique; add a mail address or an id".to_owned(),
         Skip::Outdated => "its person has been changed or erased since".to_owned(),
         Skip::CannotMove(bad) => format!("the number cannot change hands: {bad}"),

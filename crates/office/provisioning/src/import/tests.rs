@@ -52,9 +52,9 @@ fn a_row_waits_if_it_contradicts_the_person() {
         ("205,Zoe,,1", ["waits"; 3]),
         ("205,Zoe,anna", ["waits"; 3]),
         ("205,Zoe,anna,1", ["change"; 3]),
-        ("101,Zoe,,1", ["waits", "waits", "change"]),
-        ("101,Zoe,anna", ["waits", "waits", "change"]),
-        (",Zoe,anna", ["waits", "waits", "change"]),
+        ("101,Zoe,,1", ["waits"; 3]),
+        ("101,Zoe,anna", ["waits"; 3]),
+        (",Zoe,anna", ["waits"; 3]),
         ("205,Anna,anna,2", ["waits"; 3]),
         ("101,Anna Berg,anna", ["change"; 3]),
         ("101,ANNA", ["change"; 3]),
@@ -169,7 +169,7 @@ fn two_rows_with_the_id_of_a_stored_person_are_two_extensions() {
 
     let plan = plan(&tenancy, rows(&["201,Anna,anna,1", "301,Anna,anna,1"]), &complete());
 
-    assert_eq!((actions(&plan), plan.absent.len()), (vec!["waits", "add"], 0));
+    assert_eq!((actions(&plan), plan.absent.len()), (vec!["change", "add"], 0));
 }
 
 #[test]
@@ -339,6 +339,29 @@ fn an_address_book_does_not_rename_a_leaver_whose_mail_address_is_used_again() {
     for (line, action) in [("140,Emil Fuchs,fuchs", "waits"), ("105,Eva Roth,fuchs", "change")] {
         assert_eq!(actions(&plan(&tenancy, address_book(&[line]), &complete())), [action]);
     }
+}
+
+#[test]
+fn a_vacant_desk_is_no_person() {
+    let tenancy = import(&import(&empty(), &["101,Vacant"]), &["101,Eva Falk"]);
+
+    assert_eq!(everybody(&tenancy), ["101 Eva Falk user"]);
+    assert_eq!(actions(&preview(&tenancy, &["101,Vacant"])), ["waits"]);
+}
+
+#[test]
+fn a_longer_name_in_the_same_list_is_a_question() {
+    assert_eq!(
+        actions(&preview(&import(&empty(), &["101,Maria Garcia"]), &["101,Jose Maria Garcia"])),
+        ["waits"]
+    );
+}
+
+#[test]
+fn a_new_id_of_an_account_without_a_name_erases_no_named_person() {
+    let tenancy = supplied(&company(), &[account("101", "1")]);
+
+    assert_eq!(actions(&importer(&tenancy).supply(&[account("101", "2")], complete(), || 9)), ["waits"]);
 }
 
 fn empty() -> Tenancy {

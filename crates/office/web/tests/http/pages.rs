@@ -300,6 +300,22 @@ async fn a_reloaded_page_has_the_people_of_a_new_list_at_any_depth_and_a_loop_en
 }
 
 #[tokio::test]
+async fn a_name_on_a_board_is_resolved_or_refused() {
+    let (_manager, api) = Api::with_manager().await;
+    api.add_person("812", "Ada Arndt").await;
+    let mut browser = Browser::new(&api);
+    browser.log_in_with(TOKEN).await;
+
+    for (name, expected) in [("Ada+Arndt", &["812"][..]), ("Zoe+Zett", &[])] {
+        let page = browser.get(&format!("/wall?of={name}")).await.text().await.unwrap();
+
+        let shown: Vec<_> =
+            page.split("data-who=\"").skip(1).filter_map(|rest| rest.split('@').next()).collect();
+        assert_eq!(shown, expected, "{name}");
+    }
+}
+
+#[tokio::test]
 async fn markup_in_a_note_stays_text() {
     let (manager, api) = Api::with_manager().await;
     let mut browser = Browser::new(&api);
@@ -313,6 +329,18 @@ async fn markup_in_a_note_stays_text() {
     for page in [page, refused.text().await.unwrap(), browser.text("/wall?of=alice").await] {
         assert!(page.contains("&#60;script&#62;") && !page.contains("<script>"), "{page}");
     }
+}
+
+#[tokio::test]
+async fn my_status_says_whether_all_colleagues_can_read_it() {
+    let (_manager, api) = Api::with_manager().await;
+    let mut browser = Browser::new(&api);
+    browser.log_in(PASSWORD).await;
+    assert!(browser.text("/me").await.contains("Your colleagues can see the status"));
+
+    api.block_watchers("alice").await;
+
+    assert!(browser.text("/me").await.contains("Only the colleagues whom a rule allows"));
 }
 
 #[tokio::test]

@@ -12,7 +12,7 @@ use crate::meaning::ColumnMeaning;
 use crate::table::{Names, Row};
 
 pub const USER: [&str; 6] = ["uri", "sipuri", "sipaddress", "user", "sipuser", "username"];
-pub const EXTENSION: [&str; 9] = [
+pub const EXTENSION: [&str; 10] = [
     "extension",
     "extensionnumber",
     "ext",
@@ -22,6 +22,7 @@ pub const EXTENSION: [&str; 9] = [
     "durchwahl",
     "dw",
     "ipphone",
+    "workext",
 ];
 /// Those of Issabel, Wazo and the User Manager of FreePBX. Beside another main address they are no aliases.
 const EXPORTED_EXTENSION: [&str; 3] = ["userextension", "exten", "defaultextension"];

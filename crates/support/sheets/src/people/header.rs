@@ -128,7 +128,7 @@ impl PeopleHeader {
             let phone =
                 self.number_column().map(|at| format!("the number in `{}`, or else ", self.names.name(at)));
             let phone = phone.unwrap_or_default();
-            warnings.push(format!("the file has no column of extensions, so the address of a new person is {phone}the mail address"));
+            warnings.push(format!("the file has no column of extensions, so the address of a new person is {phone}the mail address, if that is in the SIP domain"));
         }
         if has_unread_role && self.first(ColumnMeaning::Role).is_none() {
             warnings.push("the column `role` has the roles of another system, and is not read: choose its meaning, or name it `vedette_role`, to use it".to_owned());

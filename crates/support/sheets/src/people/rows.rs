@@ -22,8 +22,6 @@ const MAX_CELL: usize = 8 << 10;
 const MAX_ODD_CELLS: usize = 20;
 /// The characters of a reason, which may quote a cell.
 const MAX_REASON: usize = 400;
-/// A longer number in the telephone column of an address book is a public or a mobile number.
-const MAX_EXTENSION_DIGITS: usize = 6;
 /// The words with which spreadsheets and reports label a row of totals.
 const TOTALS: [&str; 14] = [
     "total",
@@ -73,7 +71,7 @@ impl RowReader<'_> {
             self.remarks.devices.push(row.line.to_string());
             return None;
         }
-        if is_total(row) {
+        if self.is_total(row) {
             self.remarks.totals.push(row.line.to_string());
             return None;
         }
@@ -82,6 +80,19 @@ impl RowReader<'_> {
             read.problem = shortened(&problem, MAX_REASON);
         }
         Some(read)
+    }
+
+    /// Returns whether a row is a total: it has only such words, as in `Total:,,42`, or it has no name and ends like `Sales Total`.
+    fn is_total(&self, row: &Row) -> bool {
+        let names_total = |word: &str| TOTALS.iter().any(|total| total.eq_ignore_ascii_case(word));
+        let words =
+            row.cells.values().flatten().flat_map(|cell| cell.split(|letter: char| !letter.is_alphabetic()));
+        let mut words = words.filter(|word| !word.is_empty());
+        if !words.next_back().is_some_and(names_total) {
+            return false;
+        }
+        let name = self.header.holder.read(row, HolderField::Name).ok().flatten().unwrap_or_default();
+        words.all(names_total) || !name.contains(char::is_alphabetic)
     }
 
     /// Reads first what identifies the person, so that the person of a refused row does not count as missing.
@@ -154,7 +165,7 @@ impl RowReader<'_> {
     fn check_extension(&mut self, row: &Row, at: usize, user: &str) -> bool {
         let user = user.trim_start_matches("sip:").split('@').next().unwrap_or_default();
         if PHONE.contains(&self.header.names.name(at)) {
-            return user.len() <= MAX_EXTENSION_DIGITS;
+            return user.len() <= notation::MAX_EXTENSION_DIGITS;
         }
         if notation::normalise_number(user).is_some_and(|number| number == user) {
             // Outside the export of a PBX, `number` may be a staff number or a public number.
@@ -332,14 +343,6 @@ impl Remarks {
             self.further_odd_cells.push(row.line.to_string());
         }
     }
-}
-
-/// Returns whether the only words of a row name a total, as in `Total:,,42` or `42 employees`.
-fn is_total(row: &Row) -> bool {
-    let words =
-        row.cells.values().flatten().flat_map(|cell| cell.split(|letter: char| !letter.is_alphabetic()));
-    let mut words = words.filter(|word| !word.is_empty()).peekable();
-    words.peek().is_some() && words.all(|word| TOTALS.iter().any(|total| total.eq_ignore_ascii_case(word)))
 }
 
 /// Returns the items of a cell with aliases. The directory reads each item.

@@ -81,7 +81,7 @@ pub struct Answers {
     /// Pass over these rows
     #[arg(long, value_name = "ROWS")]
     skip: Vec<String>,
-    /// The source has numbered its people anew: answer --same wherever only the id is new
+    /// The source has given its people new ids: answer --same wherever only the id is new
     #[arg(long)]
     new_ids: bool,
     /// Allow hiding or moving more than a fifth of a tenant within a day
@@ -177,7 +177,14 @@ fn open_questions(imported: &Imported) -> String {
 }
 
 fn show(imported: &Imported, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
-    imported.warnings.iter().for_each(|warning| warn(warning));
+    // The view lists the questions.
+    let is_question =
+        |warning: &str| imported.rows.iter().any(|row| row.waits && warning.ends_with(&row.detail));
+    imported
+        .warnings
+        .iter()
+        .filter(|warning| as_json || !is_question(warning))
+        .for_each(|warning| warn(warning));
     answer(out, as_json, imported, view)?;
     match imported.refused {
         0 => Ok(()),

@@ -60,7 +60,7 @@ pub const SETTINGS: &[Setting] = rows! {
     /// The logo on the web pages: a PNG, JPEG or WebP file of up to 256 KiB. Read at the start.
     "http.brand.logo": Path, example(r#""/etc/vedette/logo.png""#);
     /// The colour of links and buttons. The pages darken or lighten it until text is readable.
-    "http.brand.colour": Text, example(r##""#0a7d6b""##);
+    "http.brand.colour": Text, example(r##""#1d5fbf""##);
 };
 
 const TOKEN: &[Setting] = rows! {

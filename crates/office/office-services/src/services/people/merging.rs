@@ -67,7 +67,7 @@ fn effects(MergePlan { moving, staying }: &MergePlan, person: &Person) -> Vec<St
             "Rules, forwards, contacts and the calendar of {former} move there. Where both entries have one of these, that of {former} is kept."
         ),
         format!(
-            "Colleagues' rules and lists that name {former} then name {kept}, and every source finds the one entry."
+            "Colleagues' rules and lists that name {former} then name {kept}. The entry keeps one id of each source."
         ),
         format!("{former} becomes free, and its history is deleted. The sessions of both entries end."),
     ];

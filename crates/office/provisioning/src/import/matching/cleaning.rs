@@ -67,6 +67,7 @@ impl Matcher<'_> {
             && has_name
             && row.agrees_with(&person)
             && !has_left(&person)
+            && !row.has_new_external_id(&person)
             && row.stored.is_none();
         Some(person)
     }
@@ -87,7 +88,7 @@ impl Matcher<'_> {
         if row.record.supplier != VOICEMAIL || row.fields.email().is_empty() {
             return;
         }
-        let owner = self.only_one(row, self.catalogue.with_mail(row.fields.email()));
+        let owner = self.owner_of_mail(row);
         let is_known = owner.is_some();
         let is_foreign = match owner {
             Some(owner) => {
@@ -164,7 +165,9 @@ impl Matcher<'_> {
                 continue;
             };
             let row_with_its_id = renamed.get(&named.address).copied();
-            if is_renaming && row.has_other_id(&named) || row_with_its_id.is_some() {
+            let is_foreign = row.has_other_id(&named)
+                || self.guess(row).is_some_and(|(owner, _)| row.has_foreign_name(&owner));
+            if is_renaming && is_foreign || row_with_its_id.is_some() {
                 misplaced.insert(place);
                 misplaced.extend(row_with_its_id);
             }

@@ -1,18 +1,16 @@
 //! Gives the people of the rows their addresses, and decides about the former holders: rules 3 to 5 of `docs/same-person.md`.
-//!
-//! An address that a person leaves is free for another row, so all moves are planned together.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use catalogue::BadChangeKind::Conflict;
 use catalogue::succession::{UNNAMED, has_left, has_number, is_desk, is_name};
-use catalogue::{BadChange, Editor, RenumberingPlan, Tenancy, domain_of, slug};
+use catalogue::{BadChange, domain_of, slug};
 use proto::v1::{Person, SourceKind};
 
 use super::Matcher;
+use crate::import::RowSource;
 use crate::import::ownership::number_owner;
 use crate::import::rows::{Event, Fate, Match, MatchedBy, Outcome, Question, Row, Skip, Wait};
-use crate::import::{ImportPlan, RowSource};
 
 /// The characters of a name that an address without a number keeps.
 const MAX_NAME_IN_ADDRESS: usize = 32;
@@ -27,9 +25,20 @@ enum Handover {
     Waits,
 }
 
+/// What is known about a row and the holder of its address.
+#[derive(Clone, Copy, PartialEq)]
+enum Relation {
+    /// The holder is a desk, to which the row's person moves.
+    Desk,
+    Unknown,
+    /// Id and name differ, or an earlier answer has given the row to another person.
+    ProbablyOthers,
+    /// Each has a row or a number.
+    Others,
+}
+
 impl Matcher<'_> {
-    /// Returns the catalogue after the erasures and the moves.
-    pub(super) fn give_numbers(&mut self, rows: &mut [Row], plan: &mut ImportPlan) -> Tenancy {
+    pub(super) fn give_numbers(&mut self, rows: &mut [Row]) {
         rows.iter_mut().for_each(|row| self.check_wish(row));
         let leaving = rows.iter().filter(|row| row.outcome == Outcome::Inactive || row.deactivates());
         let leaving: BTreeSet<_> = leaving.filter_map(Row::main).map(str::to_owned).collect();
@@ -49,7 +58,6 @@ impl Matcher<'_> {
                 self.hand_over(place, &mut rows[place], holder, is_gone);
             }
         }
-        self.renumber(rows, plan)
     }
 
     /// Settles what does not depend on the holder of the address.
@@ -78,7 +86,7 @@ impl Matcher<'_> {
             row.outcome = Outcome::Refused(
                 Conflict.because(fault, "choose another extension, or remove the list first"),
             );
-        } else if row.leaves_number() && self.options.held_domains.contains(&row.domain) {
+        } else if row.leaves_number() && self.options.paused_domains.contains(&row.domain) {
             row.outcome = Outcome::Waits(Wait::Confirmation);
         }
     }
@@ -96,6 +104,8 @@ impl Matcher<'_> {
         match self.handover(row, &holder, is_gone) {
             Handover::Takes(fate) => match self.check_fate(&holder, fate) {
                 Ok(()) => row.predecessor = Some(Box::new((holder, fate))),
+                // The other rows of a file need not wait for the end of an upgrade.
+                Err(bad) if fate == Fate::Merged => row.outcome = Outcome::Skipped(Skip::CannotMove(bad)),
                 Err(bad) => row.outcome = Outcome::Refused(bad),
             },
             Handover::IsHolder => {
@@ -108,47 +118,76 @@ impl Matcher<'_> {
 
     /// Decides between a row and the holder of its address, who does not move away. Sets the question of the row, if there is one.
     fn handover(&self, row: &mut Row, holder: &Person, is_gone: bool) -> Handover {
-        let mover = row.matched.as_ref().and_then(|matched| self.holder(&matched.address));
-        let has_own_row = self.claims.contains(&holder.address) || row.is_scim() && row.has_other_id(holder);
-        let may_be_same =
-            !has_own_row && mover.as_ref().is_none_or(|mover| may_be_double(row, mover, holder));
-        let was_answered = mover.as_ref().is_some_and(|mover| row.is_confirmed_as(mover));
-        let is_other = !may_be_same || was_answered || row.has_other_id(holder) && !row.has_same_name(holder);
-        let is_locked = number_owner(self.editor, holder) == SourceKind::Accounts && !row.is_account();
-        // The telephone number in an address book takes no desk from a colleague in the same book.
-        let is_shared = has_own_row && !row.is_extension && !row.is_scim();
-        let may_take =
-            row.has_number() && !is_locked && !is_shared && (is_gone || row.owns_number(self.editor, holder));
-        let is_unattended =
-            !row.answers.erases && !row.is_of_level_4() && !self.options.held_domains.contains(&row.domain);
-
-        if mover.is_some() && is_desk(holder) && !has_own_row && row.agrees_with(holder) {
+        let relation = self.relation(row, holder);
+        let may_take = self.may_take(row, holder, is_gone);
+        if relation == Relation::Desk {
             return Handover::Takes(Fate::Merged);
         }
         if row.question.is_some() {
             return self.after_answer(row, holder, may_take);
         }
-        if is_unattended && self.is_replaced_by_billing(row, holder) {
-            return Handover::Takes(Fate::Erased);
+
+        let is_other = relation != Relation::Unknown;
+        if self.may_displace_unasked(row) {
+            if self.is_replaced_by_billing(row, holder) {
+                return Handover::Takes(Fate::Erased);
+            }
+            if is_other && is_gone && may_take {
+                return Handover::Takes(Fate::Unseated);
+            }
         }
-        if is_unattended && is_other && is_gone && may_take {
-            return Handover::Takes(Fate::Unseated);
-        }
-        if !may_take && (is_shared || !row.answers.erases) && (is_other || !has_number(holder)) {
+        // No answer could change the result.
+        if !may_take && !row.answers.erases && (is_other || !has_number(holder)) {
             return Handover::Yields;
         }
+        self.ask(row, holder, relation)
+    }
 
-        let event = if may_be_same { Event::NewName } else { Event::NumberInUse };
+    fn relation(&self, row: &Row, holder: &Person) -> Relation {
+        if self.claims.contains(&holder.address) || row.is_scim() && row.has_other_id(holder) {
+            return Relation::Others;
+        }
+        match row.matched.as_ref().and_then(|matched| self.holder(&matched.address)) {
+            Some(_) if is_desk(holder) && !self.has_access(holder) && row.agrees_with(holder) => {
+                Relation::Desk
+            }
+            Some(mover) if !may_be_double(row, &mover, holder) => Relation::Others,
+            Some(mover) if row.is_confirmed_as(&mover) => Relation::ProbablyOthers,
+            _ if row.has_other_id_and_name(holder) => Relation::ProbablyOthers,
+            _ => Relation::Unknown,
+        }
+    }
+
+    fn may_take(&self, row: &Row, holder: &Person, is_gone: bool) -> bool {
+        self.can_take(row, holder) && (is_gone || row.owns_number(self.editor, holder))
+    }
+
+    /// Returns whether an answer could give the row the number. The next list of accounts would undo any other source's change.
+    fn can_take(&self, row: &Row, holder: &Person) -> bool {
+        let is_locked = number_owner(self.editor, holder) == SourceKind::Accounts && !row.is_account();
+        // The telephone number in an address book takes no desk from a colleague in the same book.
+        let is_shared = self.claims.contains(&holder.address) && !row.is_extension && !row.is_scim();
+        row.has_number() && !is_locked && !is_shared
+    }
+
+    fn may_displace_unasked(&self, row: &Row) -> bool {
+        !row.answers.erases && !row.is_of_level_4() && !self.options.paused_domains.contains(&row.domain)
+    }
+
+    /// Sets the question about the holder, and applies its answer if there is one.
+    fn ask(&self, row: &mut Row, holder: &Person, relation: Relation) -> Handover {
+        let event = if relation == Relation::Others { Event::NumberInUse } else { Event::NewName };
         row.question = Some(Question::about(holder, event));
-        if row.answers.is_same && may_be_same && !(row.answers.erases && mover.is_some()) {
-            if mover.is_some() { Handover::Takes(Fate::Merged) } else { Handover::IsHolder }
-        } else if row.answers.is_different || row.answers.erases {
-            self.after_answer(row, holder, row.has_number() && !is_locked)
-        } else if row.is_scim() && !may_be_same && !row.other_address.is_empty() {
+        let answers = row.answers;
+        match event {
+            Event::NewName if answers.is_same && row.matched.is_none() => Handover::IsHolder,
+            Event::NewName if answers.is_same && !answers.erases => Handover::Takes(Fate::Merged),
+            _ if answers.is_different || answers.erases => {
+                self.after_answer(row, holder, self.can_take(row, holder))
+            }
             // Colleagues share work numbers, so the user is stored, and only the number waits.
-            Handover::Yields
-        } else {
-            Handover::Waits
+            Event::NumberInUse if row.is_scim() && !row.other_address.is_empty() => Handover::Yields,
+            _ => Handover::Waits,
         }
     }
 
@@ -166,7 +205,7 @@ impl Matcher<'_> {
     }
 
     /// Returns whether the holder of the row's address has another row in the row's list.
-    fn has_other_row(&self, row: &Row) -> bool {
+    pub(super) fn has_other_row(&self, row: &Row) -> bool {
         let is_own = row.matched.as_ref().is_some_and(|matched| matched.address == row.address);
         self.claims.contains(&row.address) && !is_own
             || row.stored.as_ref().is_some_and(|stored| stored.row.needs_list)
@@ -176,8 +215,7 @@ impl Matcher<'_> {
     fn is_replaced_by_billing(&self, row: &Row, holder: &Person) -> bool {
         let mut with_id = self.catalogue.with_supplier_id(&row.domain, UNNAMED, &holder.supplier_id);
         self.options.source == RowSource::Supply
-            && row.has_other_id(holder)
-            && !row.has_same_name(holder)
+            && row.has_other_id_and_name(holder)
             && !self.claims.contains(&holder.address)
             && !with_id.any(|other| {
                 other.address != holder.address
@@ -214,13 +252,10 @@ impl Matcher<'_> {
 
     fn yield_number(&self, row: &mut Row) {
         row.unapplied = Some(row.address.clone());
+        let has_only_name = !row.is_scim() && row.record.id.is_empty() && row.fields.email.is_none();
         if row.outcome == Outcome::Moves {
             row.outcome = Outcome::Describes;
-        } else if row.namesake.is_some()
-            && !row.is_scim()
-            && row.record.id.is_empty()
-            && row.fields.email.is_none()
-        {
+        } else if has_only_name && self.catalogue.with_name(&row.domain, row.fields.name()).next().is_some() {
             // The next run would not find such a person among the namesakes, and would add another.
             row.outcome = Outcome::Skipped(Skip::Ambiguous);
         } else if row.other_address.is_empty() || self.catalogue.person(&row.other_address).is_some() {
@@ -228,86 +263,6 @@ impl Matcher<'_> {
         } else {
             row.address.clone_from(&row.other_address);
         }
-    }
-
-    /// Plans the erasures and the moves. A row that cannot get its address displaces no person, so the plan is made again without that row.
-    fn renumber(&self, rows: &mut [Row], plan: &mut ImportPlan) -> Tenancy {
-        let (moves, renumbering) = loop {
-            let (moves, renumbering) = self.plan_moves(rows);
-            let failures: Vec<_> = (0..rows.len())
-                .filter_map(|place| Some((place, self.failure(&rows[place], &renumbering, &moves)?)))
-                .collect();
-            if failures.is_empty() {
-                break (moves, renumbering);
-            }
-            for (place, outcome) in failures {
-                rows[place].outcome = outcome;
-                rows[place].predecessor = None;
-            }
-        };
-        let after = renumbering.tenancy;
-        plan.erasures = with_fate(rows, Fate::Erased)
-            .map(|holder| (Person { erasure: 1, ..holder.clone() }, vec!["holder"]))
-            .collect();
-        plan.renumberings = renumbering.commands;
-        plan.renumbered =
-            moves.values().filter_map(|to| Some((to.clone(), after.catalogue.person(to)?))).collect();
-        for row in rows {
-            row.needs_list = (row.question.is_some() || matches!(row.outcome, Outcome::Waits(_)))
-                && self.has_other_row(row);
-            let matched = row.matched.as_mut().filter(|_| row.outcome != Outcome::Moves);
-            let denied = row.denied.iter_mut().map(|person| &mut person.address);
-            for address in denied.chain(matched.map(|matched| &mut matched.address)) {
-                if let Some(to) = moves.get(address) {
-                    address.clone_from(to);
-                }
-            }
-        }
-        plan.moves = moves;
-        after
-    }
-
-    fn plan_moves(&self, rows: &[Row]) -> (BTreeMap<String, String>, RenumberingPlan) {
-        let mut tenancy = self.editor.tenancy.clone();
-        tenancy.catalogue = self.catalogue.without(with_fate(rows, Fate::Erased));
-        let movers = rows.iter().filter(|row| row.outcome == Outcome::Moves);
-        let mut moves: BTreeMap<_, _> = movers
-            .filter_map(|row| Some((row.matched.as_ref()?.address.clone(), row.address.clone())))
-            .collect();
-        for holder in with_fate(rows, Fate::Unseated) {
-            moves.insert(
-                holder.address.clone(),
-                address_without_number(&holder.name, holder.id, &holder.address),
-            );
-        }
-        let merges = with_fate(rows, Fate::Merged).map(|desk| desk.address.clone()).collect();
-        let renumbering = Editor { tenancy: &tenancy, ..self.editor }.plan_renumbering(&moves, &merges);
-        moves.retain(|from, _| !renumbering.refused.contains_key(from));
-        (moves, renumbering)
-    }
-
-    /// Returns the outcome of a row that does not get its address.
-    fn failure(
-        &self,
-        row: &Row,
-        renumbering: &RenumberingPlan,
-        moves: &BTreeMap<String, String>,
-    ) -> Option<Outcome> {
-        if !row.takes_address() {
-            return None;
-        }
-        let refusal = |address: &String| renumbering.refused.get(address).cloned();
-        if row.predecessor.is_none()
-            && !moves.contains_key(&row.address)
-            && let Some(holder) = self.holder(&row.address)
-        {
-            return Some(Outcome::Waits(Wait::Holder {
-                refusal: refusal(&holder.address),
-                name: holder.name,
-            }));
-        }
-        let own = row.matched.as_ref().and_then(|matched| refusal(&matched.address));
-        Some(Outcome::Skipped(Skip::CannotMove(refusal(&row.address).or(own)?)))
     }
 }
 
@@ -319,13 +274,8 @@ fn may_be_double(row: &Row, mover: &Person, holder: &Person) -> bool {
     !has_number(mover) && !are_users_of_scim && !row.has_other_id(holder) && has_fitting_name
 }
 
-fn with_fate(rows: &[Row], wanted: Fate) -> impl Iterator<Item = &Person> {
-    let predecessors = rows.iter().filter_map(|row| row.predecessor.as_deref());
-    predecessors.filter(move |(_, fate)| *fate == wanted).map(|(holder, _)| holder)
-}
-
 /// Returns an address such as `anna-berg-1a2b3c` in the domain of another address. The digits keep it apart from namesakes and accounts.
-fn address_without_number(name: &str, id: u64, neighbour: &str) -> String {
+pub(super) fn address_without_number(name: &str, id: u64, neighbour: &str) -> String {
     let name: String = slug(name).chars().filter(char::is_ascii).take(MAX_NAME_IN_ADDRESS).collect();
     let name = if is_name(&name) { name.trim_matches('-') } else { "user" };
     format!("{name}-{:06x}@{}", id & 0xff_ffff, domain_of(neighbour))

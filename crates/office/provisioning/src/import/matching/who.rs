@@ -1,60 +1,36 @@
-//! Finds the person of each row, and the question about a match that may be wrong: rules 1 and 2 of `docs/same-person.md`.
+//! Finds the person of each row: rule 1 of `docs/same-person.md`.
 
 use std::collections::BTreeSet;
 
+use catalogue::domain_of;
 use catalogue::succession::{
-    ENTRA, SCIM, UNNAMED, has_id, has_left, has_number, has_role_or_login, is_desk, is_name, name_hash,
+    ENTRA, SCIM, UNNAMED, has_id, has_left, has_number, is_name_of_person, name_hash,
 };
-use catalogue::{domain_of, is_blocked};
 use proto::v1::{Person, SourceKind};
 
 use super::{Matcher, find_shared};
-use crate::import::rows::{Event, Match, MatchedBy, Outcome, Question, Row, Skip, Wait};
-use crate::import::{DAY, RowSource};
+use crate::import::RowSource;
+use crate::import::ownership::{name_owner, name_rank};
+use crate::import::rows::{Match, MatchedBy, Outcome, Row};
 
 /// The people with one id, mail address or name who are compared with a row.
 const MAX_CANDIDATES: usize = 8;
-/// A provider may send a return and a new name in two requests.
-const DOUBT_AFTER_RETURN: u64 = 7 * DAY;
-
-/// What connects a row with a person.
-#[derive(Clone, Copy, PartialEq)]
-enum Evidence {
-    Id,
-    /// The row repeats what is stored.
-    Everything,
-    MailAndName,
-    NumberAndName,
-    Mail,
-    Name,
-    /// The number, with an abbreviated or a missing name.
-    Number,
-}
 
 impl Matcher<'_> {
     /// Tries the strongest evidence for all rows first, so that the order of the lines does not matter.
     pub(super) fn find_people(&mut self, rows: &mut [Row]) {
-        use Evidence::*;
-        for evidence in [Id, Everything, MailAndName, NumberAndName, Mail, Name, Number] {
-            if evidence == Name {
-                self.find_aliases(rows);
-                self.find_namesakes(rows);
-            }
-            for (place, row) in rows.iter_mut().enumerate() {
-                if row.matched.is_none() && row.outcome != Outcome::Inactive {
-                    self.try_evidence(place, row, evidence);
-                }
-            }
-        }
-        // The disabled account of a leaver often still has the number of the successor, so it gets only a person without a row.
-        for row in rows.iter_mut().filter(|row| row.outcome == Outcome::Inactive) {
-            let Some((person, by)) = self.guess(row) else { continue };
-            let fits =
-                if by == MatchedBy::Address { row.agrees_with(&person) } else { !row.has_other_id(&person) };
-            if fits && !self.claims.contains(&person.address) {
-                row.matched = Some(Match::of(&person, by));
-            }
-        }
+        self.claim_plain_rows(rows, &[MatchedBy::Id]);
+        self.try_all(rows, MatchedBy::Id, Self::by_id);
+        self.claim_plain_rows(rows, &[MatchedBy::Mail, MatchedBy::Address]);
+        self.try_all(rows, MatchedBy::Mail, Self::by_mail_and_name);
+        self.try_all(rows, MatchedBy::Address, Self::by_number_and_name);
+        self.try_all(rows, MatchedBy::Mail, Self::by_mail_and_number);
+        self.find_aliases(rows);
+        self.find_namesakes(rows);
+        self.try_all(rows, MatchedBy::Name, Self::by_name_alone);
+        self.try_all(rows, MatchedBy::Mail, Self::by_mail_alone);
+        self.try_all(rows, MatchedBy::Address, Self::by_number_alone);
+        self.find_disabled(rows);
     }
 
     /// Returns the person whom a row probably means, without regard to the other rows.
@@ -69,21 +45,29 @@ impl Matcher<'_> {
         })
     }
 
-    fn try_evidence(&mut self, place: usize, row: &mut Row, evidence: Evidence) {
-        // Most rows are plain, and their people need not be decoded again.
-        if let Some(guess) =
-            row.guess.as_ref().filter(|guess| row.is_plain && !self.claims.contains(&guess.address))
-        {
-            if evidence == Evidence::Everything || guess.by == MatchedBy::Id {
+    /// Most rows repeat what is stored, and their people need not be decoded again.
+    fn claim_plain_rows(&mut self, rows: &mut [Row], keys: &[MatchedBy]) {
+        for (place, row) in unmatched(rows).filter(|(_, row)| row.is_plain) {
+            let guess = row.guess.as_ref().filter(|guess| keys.contains(&guess.by));
+            if let Some(guess) = guess.filter(|guess| !self.claims.contains(&guess.address)) {
                 self.claim(place, row, guess.clone(), Outcome::Describes);
             }
-            return;
         }
-        let Some((person, by)) = self.candidate(row, evidence) else { return };
-        // The same name under a new id is asked about, because a source may number its people anew.
-        let may_have_new_id =
-            matches!(evidence, Evidence::MailAndName | Evidence::NumberAndName) && !row.is_scim();
-        if !self.is_free(row, &person) || row.has_other_id(&person) && !may_have_new_id {
+    }
+
+    fn try_all(&mut self, rows: &mut [Row], by: MatchedBy, find: fn(&Self, &Row) -> Option<Person>) {
+        // Most rows of a first import have no key in common with any person, and need no further lookups.
+        let may_match = |row: &Row| row.guess.is_some() || row.shares_mail || row.namesake.is_some();
+        for (place, row) in unmatched(rows).filter(|(_, row)| may_match(row)) {
+            if let Some(person) = find(self, row).filter(|person| self.is_free(row, person)) {
+                self.try_person(place, row, person, by);
+            }
+        }
+    }
+
+    fn try_person(&mut self, place: usize, row: &mut Row, person: Person, by: MatchedBy) {
+        // Another id is another person. With the same name it is a question, because a list may have got new ids as a whole.
+        if row.has_other_id(&person) && (row.is_scim() || !row.has_same_name(&person)) {
             return;
         }
         // An extension of SCIM names no domain, so it is in the domain of its person.
@@ -96,37 +80,18 @@ impl Matcher<'_> {
         }
     }
 
-    fn candidate(&self, row: &Row, evidence: Evidence) -> Option<(Person, MatchedBy)> {
-        let has_name = |person: &Person| row.has_same_name(person);
-        let fits_desk = |holder: &Person| {
-            !row.has_other_name(holder) || row.has_similar_name(holder) || row.is_confirmed_as(holder)
-        };
-        Some(match evidence {
-            Evidence::Name => {
-                (self.holder(&row.namesake.as_ref().filter(|_| row.name_counts)?.address)?, MatchedBy::Name)
-            }
-            _ if row.guess.is_none() => return None,
-            Evidence::Id => (self.by_id(row)?, MatchedBy::Id),
-            Evidence::Everything => return None,
-            // A stored row without a number has the address of its keeper, only so that an answer can name it.
-            Evidence::NumberAndName | Evidence::Number if row.stored.is_some() && !row.has_number() => {
-                return None;
-            }
-            Evidence::MailAndName => (self.by_mail(row).filter(has_name)?, MatchedBy::Mail),
-            Evidence::NumberAndName => (self.holder(&row.address).filter(has_name)?, MatchedBy::Address),
-            Evidence::Mail => (self.by_mail(row)?, MatchedBy::Mail),
-            Evidence::Number => (self.holder(&row.address).filter(fits_desk)?, MatchedBy::Address),
-        })
-    }
-
     /// Returns whether a person may still be that of a row.
     fn is_free(&self, row: &Row, person: &Person) -> bool {
         // Without a list of accounts, the stored people show which accounts exist.
         let stays = self.options.is_by_address_only || self.options.has_no_account_list && person.is_supplied;
         let is_denied = row.denied.iter().any(|denied| denied.address == person.address);
         // In its list a stored row may have shared its mail address with the row of another person.
-        let expected = row.stored_question().map_or(0, |question| question.person);
-        let is_expected = expected == 0 || expected == person.id || !row.denied.is_empty();
+        let is_expected = match row.stored_question().filter(|_| row.denied.is_empty()) {
+            None => true,
+            // Another source may have confirmed the row since.
+            Some(question) if question.person == 0 => !row.has_other_name(person),
+            Some(question) => question.person == person.id,
+        };
         (person.address == row.address || !stays)
             && is_expected
             && !is_denied
@@ -139,95 +104,6 @@ impl Matcher<'_> {
         if matches!(row.outcome, Outcome::Open | Outcome::Adds) {
             row.outcome = outcome;
         }
-    }
-
-    /// Returns what a row does with its person; `None` if the administrator has answered that the row is another person.
-    fn outcome(&self, row: &mut Row, person: &Person, by: MatchedBy) -> Option<Outcome> {
-        // A list that still has a leaver changes nothing, and so needs no question.
-        let is_outdated = !row.is_account()
-            && !row.is_scim()
-            && (person.is_missing || is_blocked(person) && by == MatchedBy::Name)
-            && !row.brings_back(self.editor, person)
-            && row.agrees_with(person);
-        let mut event = self.event(row, person, by).filter(|_| !is_outdated);
-        if row.answers.denies() && (is_outdated || row.has_other_name(person)) {
-            event = event.or(Some(Event::Uncertain));
-        }
-        if let Some(event) = event.filter(|_| row.outcome == Outcome::Open) {
-            row.question.get_or_insert_with(|| Question::about(person, event));
-            if row.answers.denies() {
-                return None;
-            }
-            row.answers.is_same |= event == Event::NewId && self.options.accepts_new_ids;
-            if !row.answers.is_same {
-                return Some(Outcome::Waits(Wait::Answer));
-            }
-        }
-        Some(if is_outdated {
-            Outcome::Skipped(Skip::HasLeft)
-        } else if row.moves(self.editor, person) {
-            Outcome::Moves
-        } else {
-            Outcome::Describes
-        })
-    }
-
-    /// Returns why a row may be another person than its match.
-    fn event(&self, row: &Row, person: &Person, by: MatchedBy) -> Option<Event> {
-        if row.deactivates() {
-            return None;
-        }
-        let has_new_external_id = row.is_scim() && has_id(person, SCIM, &row.record.id) == Some(false);
-        let is_renamed = row.has_other_name(person);
-        let returned_at = person.provenance.as_ref().map_or(0, |provenance| provenance.returned_at);
-        // A clerk may type the id of another person, so an id needs a part of the name, or the mail address.
-        let is_proved = by == MatchedBy::Id
-            && (row.is_scim() || !is_renamed || row.has_part_of_name(person) || row.has_same_mail(person));
-        if row.has_other_id(person) {
-            Some(Event::NewId)
-        } else if has_left(person) && (is_renamed || has_new_external_id) {
-            Some(Event::ReturnsRenamed)
-        } else if is_renamed && returned_at > 0 && self.options.now < returned_at + DOUBT_AFTER_RETURN {
-            Some(Event::RenamedAfterReturn)
-        } else if row.is_of_level_4() && (!is_proved || person.address == row.address) {
-            Some(Event::Uncertain)
-        } else {
-            (!is_proved && self.changes_too_much(row, person, by)).then_some(Event::Uncertain)
-        }
-    }
-
-    /// A match without an id may change the name or the number, never the mail address, and nothing about a person with a role or a log-in.
-    fn changes_too_much(&self, row: &Row, person: &Person, by: MatchedBy) -> bool {
-        let returns = row.brings_back(self.editor, person)
-            || row.is_account() && by == MatchedBy::Name && has_left(person);
-        if row.is_confirmed_as(person) && !returns {
-            return false;
-        }
-        let is_completed =
-            row.has_same_mail(person) && (row.has_similar_name(person) || !is_name(&person.name));
-        let is_renamed = row.has_name() && !row.has_same_name(person) && !is_desk(person) && !is_completed;
-        let has_other_mail = row.has_other_mail(person);
-        let moves = row.moves(self.editor, person);
-        let has_other_number = row.has_other_number(person);
-        let blocks = row.fields.is_blocked() && !is_blocked(person);
-        // Single sign-on and later rows would find the person by the new key.
-        let adds_key = by == MatchedBy::Name
-            && (!row.record.id.is_empty() || row.fields.email.is_some() && person.email.is_empty());
-
-        let passes_mail_on = is_renamed && row.owns_name(person) && !person.email.is_empty();
-
-        let changes = [is_renamed, moves || has_other_number, returns || blocks];
-        // Colleagues share names, and desks change hands, so a name or a number alone proves little.
-        let is_weak = by == MatchedBy::Name
-            || by == MatchedBy::Address && !row.has_same_name(person) && is_name(&person.name);
-        changes.into_iter().filter(|is_changed| *is_changed).count() > 1
-            || has_other_mail
-            || is_weak && (passes_mail_on || returns || adds_key && (has_other_number || blocks))
-            || self.has_access(person) && (is_renamed || moves || returns || adds_key)
-    }
-
-    pub(super) fn has_access(&self, person: &Person) -> bool {
-        has_role_or_login(person) || self.catalogue.credentials_of(&person.address).next().is_some()
     }
 
     /// The export of a PBX has a row for each extension, also for an extension that is an alias here.
@@ -245,10 +121,11 @@ impl Matcher<'_> {
         }
     }
 
-    /// Gives each row without a person its namesake. The name counts if one row and one person have it, and the two do not just have
-    /// different extensions in a partial list.
+    /// Gives each row without a person its namesake. The name counts if one row and one person have it.
     fn find_namesakes(&self, rows: &mut [Row]) {
-        let is_sought = |row: &Row| row.matched.is_none() && row.has_name() && !self.catalogue.is_empty();
+        let is_sought = |row: &Row| {
+            row.matched.is_none() && is_name_of_person(row.fields.name()) && !self.catalogue.is_empty()
+        };
         let is_shared = find_shared(rows, |row| {
             is_sought(row).then(|| (name_hash(row.fields.name()), &row.domain, row.fields.billing_tenant()))
         });
@@ -257,19 +134,31 @@ impl Matcher<'_> {
         for (row, is_shared) in rows.iter_mut().zip(is_shared).filter(|(row, _)| is_sought(row)) {
             let mut people = self.with_name(row);
             let Some(person) = people.pop() else { continue };
-            // The export of a PBX has every extension, unless it has no known person at all.
-            let is_complete = self.options.is_complete
-                || row.is_account()
-                || row.kind == SourceKind::Pbx && !self.claims.is_empty();
-            let changes_desk = taken.contains(&person.address) || taken.contains(&row.address);
-            let lacks_number = !has_number(&person) || !row.is_extension || row.is_scim();
-            let is_chosen = row.answers.is_same || row.stored.is_some();
-            let can_move = !row.is_extension || row.is_scim() || domain_of(&person.address) == row.domain;
-            row.name_counts = people.is_empty()
-                && (!is_shared || has_id(&person, &row.record.supplier, &row.record.id) == Some(true))
-                && can_move
-                && (is_complete || changes_desk || lacks_number || is_chosen);
+            let has_own_id = has_id(&person, &row.record.supplier, &row.record.id) == Some(true);
+            let is_unique = people.is_empty() && (!is_shared || has_own_id);
+            row.name_counts = is_unique && self.may_have_number(row, &person, &taken);
             row.namesake = Some(Match::of(&person, MatchedBy::Name));
+        }
+    }
+
+    /// Returns whether a row may have the only number of its namesake. A partial list may as well add a second person, unless one of the
+    /// two desks is `taken` by another name.
+    fn may_have_number(&self, row: &Row, person: &Person, taken: &BTreeSet<String>) -> bool {
+        if !row.is_extension || row.is_scim() {
+            return true;
+        }
+        let changes_desk = taken.contains(&person.address) || taken.contains(&row.address);
+        let is_chosen = row.answers.is_same || row.stored.is_some();
+        domain_of(&person.address) == row.domain
+            && (self.is_complete(row.kind) || changes_desk || is_chosen || !has_number(person))
+    }
+
+    fn is_complete(&self, source: SourceKind) -> bool {
+        match source {
+            SourceKind::Accounts => true,
+            // The export of a PBX has every extension. Without any known person it is that of a second PBX.
+            SourceKind::Pbx if !self.claims.is_empty() => true,
+            _ => self.options.is_complete,
         }
     }
 
@@ -277,7 +166,11 @@ impl Matcher<'_> {
     fn with_name(&self, row: &Row) -> Vec<Person> {
         let domains = self.domains_of(row).iter();
         let all = domains.flat_map(|domain| self.catalogue.with_name(domain, row.fields.name()));
-        let mut people: Vec<_> = all.take(MAX_CANDIDATES).collect();
+        let mut people: Vec<_> = all.take(MAX_CANDIDATES + 1).collect();
+        if people.len() > MAX_CANDIDATES {
+            // One of the first people could look like the only one.
+            return Vec::new();
+        }
         // A stored row lacks the other rows of its list, which have excluded the other namesakes.
         let expected = row.stored_question().map(|question| question.person);
         people.retain(|person| {
@@ -290,6 +183,58 @@ impl Matcher<'_> {
             people.retain(|person| !has_left(person));
         }
         people
+    }
+
+    /// The disabled account of a leaver often still has the number of the successor, so it gets only a person without a row.
+    fn find_disabled(&self, rows: &mut [Row]) {
+        for row in rows.iter_mut().filter(|row| row.outcome == Outcome::Inactive) {
+            let Some((person, by)) = self.guess(row) else { continue };
+            let fits =
+                if by == MatchedBy::Address { row.agrees_with(&person) } else { !row.has_other_id(&person) };
+            if fits && !self.claims.contains(&person.address) {
+                row.matched = Some(Match::of(&person, by));
+            }
+        }
+    }
+
+    /// Also if another row has the same mail address.
+    fn by_mail_and_name(&self, row: &Row) -> Option<Person> {
+        self.owner_of_mail(row).filter(|person| row.has_same_name(person))
+    }
+
+    fn by_mail_and_number(&self, row: &Row) -> Option<Person> {
+        self.by_mail(row).filter(|person| catalogue::names(person).any(|name| name == row.address))
+    }
+
+    fn by_number_and_name(&self, row: &Row) -> Option<Person> {
+        self.by_number(row).filter(|holder| row.has_same_name(holder))
+    }
+
+    /// A user may type the mail address of a colleague, so that address counts less than a name, and than a desk with a part of the name.
+    fn by_mail_alone(&self, row: &Row) -> Option<Person> {
+        let holder = self.by_number(row).filter(|holder| !row.has_other_id(holder));
+        match holder.filter(|holder| self.is_free(row, holder) && !has_left(holder)) {
+            Some(holder) if row.has_part_of_name(&holder) => None,
+            _ => self.by_mail(row),
+        }
+    }
+
+    fn by_name_alone(&self, row: &Row) -> Option<Person> {
+        self.holder(&row.namesake.as_ref().filter(|_| row.name_counts)?.address)
+    }
+
+    /// Returns the holder of the row's number, if one of the two names is missing, or another system abbreviates the name.
+    fn by_number_alone(&self, row: &Row) -> Option<Person> {
+        let holder = self.by_number(row)?;
+        // Within one list, `Anna Kovacs` after `Anna` may be a successor.
+        let is_other_system = !row.is_extension || name_rank(row.kind) != name_owner(&holder);
+        let is_abbreviated = is_other_system && row.has_similar_name(&holder);
+        (!row.has_other_name(&holder) || is_abbreviated || row.is_confirmed_as(&holder)).then_some(holder)
+    }
+
+    /// A stored row without a number has the address of its keeper, only so that an answer can name the row.
+    fn by_number(&self, row: &Row) -> Option<Person> {
+        self.holder(&row.address).filter(|_| row.stored.is_none() || row.has_number())
     }
 
     fn by_id(&self, row: &Row) -> Option<Person> {
@@ -321,8 +266,12 @@ impl Matcher<'_> {
     }
 
     pub(super) fn by_mail(&self, row: &Row) -> Option<Person> {
+        if row.shares_mail { None } else { self.owner_of_mail(row) }
+    }
+
+    pub(super) fn owner_of_mail(&self, row: &Row) -> Option<Person> {
         let mail = row.fields.email();
-        if row.shares_mail || mail.is_empty() || mail.starts_with('@') {
+        if mail.is_empty() || mail.starts_with('@') {
             return None;
         }
         self.only_one(row, self.catalogue.with_mail(mail))
@@ -337,4 +286,9 @@ impl Matcher<'_> {
         }
         people.pop().filter(|_| people.is_empty())
     }
+}
+
+/// Returns the active rows without a person, each with its place.
+fn unmatched(rows: &mut [Row]) -> impl Iterator<Item = (usize, &mut Row)> {
+    rows.iter_mut().enumerate().filter(|(_, row)| row.matched.is_none() && row.outcome != Outcome::Inactive)
 }

@@ -195,3 +195,32 @@ fn the_preview_warns_that_a_user_loses_the_log_in_while_a_successor_waits() {
         assert_eq!(warnings.iter().any(|warning| warning.contains("does not open the pages")), is_warned);
     }
 }
+
+#[test]
+fn an_import_that_stops_after_its_moves_opens_no_role() {
+    let tenancy = administrator(&import(&empty(), &["101,Anna,anna,1"]), "101");
+    let command = preview(&tenancy, &["105,Anna,anna,1"]).renumberings.remove(0);
+
+    assert!(person(&applied(&tenancy, Kind::Renumber(command)), "105").is_sip_login_closed);
+}
+
+#[test]
+fn an_active_person_keeps_the_mail_address_that_a_fax_has_too() {
+    let tenancy = import(&empty(), &["101,Anna,anna"]);
+
+    let plan = plan(&tenancy, rows(&["130,Fax,anna"]), &decision("130", RowChoice::DifferentPerson));
+
+    assert_eq!(person(&stored(&tenancy, plan), "101").email, "anna@mail.test");
+}
+
+#[test]
+fn a_question_after_a_return_stays_open_after_the_week() {
+    let on = |day| ImportOptions { now: day * DAY, ..ImportOptions::default() };
+    let mut tenancy = import(&empty(), &["101,Anna Berg,,7"]);
+    tenancy = applied(&tenancy, Kind::SetPerson(Person { is_missing: true, ..person(&tenancy, "101") }));
+    for line in ["101,Anna Berg,,7", "101,Anna Kovacs,,7"] {
+        tenancy = stored(&tenancy, plan(&tenancy, rows(&[line]), &on(1)));
+    }
+
+    assert_eq!(actions(&plan(&tenancy, rows(&["101,Anna Kovacs,,7"]), &on(30))), ["waits"]);
+}

@@ -231,3 +231,42 @@ fn an_address_book_and_scim_reach_the_second_site_of_a_tenant() {
     assert!(namesake.warnings[0].contains("a second person beside Eva (105@b.test)"));
     assert_eq!(user.rows[0].address, "105@b.test");
 }
+
+#[test]
+fn a_namesake_with_a_new_external_id_is_a_question_in_any_order() {
+    let scim = ImportOptions { source: RowSource::Scim, now: DAY, ..ImportOptions::default() };
+    let user = |id: &str, is_active| crate::ScimUser {
+        user_name: "anna".into(),
+        external_id: id.into(),
+        name: Some("Anna Berg".into()),
+        is_active: Some(is_active),
+        ..Default::default()
+    };
+    let send = |tenancy: &Tenancy, row| stored(tenancy, plan(tenancy, vec![row], &scim));
+    let tenancy = send(&empty(), user("a", true).creation("lab.test"));
+    let anna = person(&tenancy, "anna");
+    let change = |id, is_active| user(id, is_active).change(&user("a", false), anna.id, &anna.address);
+    let removal = ImportRow { person: anna.id, is_removal: true, ..rows(&["anna"]).remove(0) };
+    let tenancy = send(&tenancy, change("a", false));
+
+    for (first, second) in [
+        (change("a", true), change("b", true)),
+        (change("b", false), change("b", true)),
+        (removal, user("b", true).creation("lab.test")),
+    ] {
+        assert_eq!(actions(&plan(&send(&tenancy, first), vec![second], &scim)), ["waits"]);
+    }
+}
+
+#[test]
+fn a_user_of_scim_whose_account_goes_to_a_newcomer_is_not_hidden() {
+    let options = ImportOptions { source: RowSource::Supply, hides_missing: true, ..complete() };
+    let supply =
+        |tenancy: &Tenancy, line| stored(tenancy, importer(tenancy).plan(rows(&[line]), &options, || 9));
+    let tenancy = supply(&supply(&send_user(&empty(), "108,Hana", 0, None), "108,Hana"), "108,Zoe");
+    let answer = ImportOptions { source: RowSource::Waiting, ..decision("108", RowChoice::DifferentPerson) };
+
+    let tenancy = stored(&tenancy, importer(&tenancy).plan(Vec::new(), &answer, || 9));
+
+    assert_eq!(everybody(&supply(&tenancy, "108,Zoe")).len(), 2);
+}

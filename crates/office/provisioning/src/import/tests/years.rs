@@ -1,7 +1,7 @@
 //! Years in a company, through each source and each pair of sources, with an administrator who answers every question truthfully.
 //!
 //! Role, log-in, password, rules and history all belong to the id of an entry. So nothing is inherited as long as no entry ever describes
-//! a second employee. `YEARS=10000` runs more years, and `YEAR=N` one year, whose events a failure prints.
+//! a second employee. `YEARS=10000` runs more years, and `YEAR=N,M` only these. A failure prints the events of its year.
 
 mod company;
 mod sources;
@@ -16,6 +16,8 @@ use crate::ScimUser;
 
 /// In an ordinary year, with an id in every source.
 const MAX_QUESTIONS: usize = 3;
+/// Each has a rare coincidence that the first years lack.
+const KEPT_YEARS: [usize; 8] = [690, 702, 1153, 2175, 2782, 3379, 9238, 9560];
 
 struct Year {
     company: Company,
@@ -30,23 +32,34 @@ struct Year {
     questions: usize,
     /// A source has not told two namesakes apart, so the entries do not show any more who is who.
     is_confused: bool,
-    diary: Vec<String>,
+    trace: Vec<String>,
 }
 
 #[test]
 #[expect(clippy::disallowed_methods, reason = "the environment only chooses the seeds")]
 fn no_year_passes_an_entry_on_and_none_erases_or_doubles_a_person() {
-    let number = |name| std::env::var(name).ok().map(|text| text.parse::<usize>().unwrap());
+    let numbers = |name| {
+        std::env::var(name)
+            .ok()
+            .map(|text| Vec::from_iter(text.split(',').map(|item| item.trim().parse::<usize>().unwrap())))
+    };
     let combinations = Source::combinations();
-    let years = number("YEARS").unwrap_or(combinations.len() * test_inputs::cases(2, 20));
+    let years = numbers("YEARS").map_or(combinations.len() * test_inputs::cases(2, 20), |counts| counts[0]);
     let mut confused = 0;
-    for seed in number("YEAR").map_or(0..years, |seed| seed..seed + 1) {
-        let mut year = Year::new(seed, combinations[seed % combinations.len()].clone());
-
-        year.run((seed / combinations.len()).is_multiple_of(2));
-
-        confused += usize::from(year.is_confused);
+    let mut failed = Vec::new();
+    for seed in numbers("YEAR").unwrap_or_else(|| (0..years).chain(KEPT_YEARS).collect()) {
+        let result = std::panic::catch_unwind(|| {
+            let mut year = Year::new(seed, combinations[seed % combinations.len()].clone());
+            year.run((seed / combinations.len()).is_multiple_of(2));
+            year.is_confused
+        });
+        match result {
+            Ok(is_confused) => confused += usize::from(is_confused),
+            Err(_) => failed.push(seed),
+        }
     }
+
+    assert!(failed.is_empty(), "these years fail: {failed:?}");
     println!("{confused} of {years} years ended early at two namesakes whom a source cannot tell apart");
     assert!(confused * 20 <= years);
 }
@@ -56,7 +69,7 @@ impl Year {
         let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &(seed as u64).to_le_bytes().repeat(4));
         Year {
             company: Company::new(rng),
-            diary: vec![format!("YEAR={seed}: {sources:?}")],
+            trace: vec![format!("YEAR={seed}: {sources:?}")],
             sources,
             tenancy: empty(),
             now: DAY,
@@ -84,7 +97,7 @@ impl Year {
                     .company
                     .apply(event)
                     .map(|one| format!("{} {} {} {:?}", one.key, one.name(), one.nickname, one.number));
-                self.diary.extend(employee.map(|employee| format!("month {month}: {event:?} {employee}")));
+                self.trace.extend(employee.map(|employee| format!("month {month}: {event:?} {employee}")));
             }
             self.now += 30 * DAY;
             self.follow(&before);
@@ -215,7 +228,7 @@ impl Year {
             let is_same = question.may_be_same
                 && self.owners.get(&row.person).is_none_or(|owner| *owner == row.department);
             let choice = if is_same { RowChoice::SamePerson } else { RowChoice::DifferentPerson };
-            self.diary.push(format!("    answer {choice:?}: {}", question.text));
+            self.trace.push(format!("    answer {choice:?}: {}", question.text));
             decisions.push(RowDecision { line: 0, address: row.address, choice: choice.into() });
         }
         self.questions += decisions.len();
@@ -244,7 +257,7 @@ impl Year {
             self.last_id
         });
         for row in plan.rows.iter().filter(|row| row.action != "same" && !row.address.is_empty()) {
-            self.diary.push(format!(
+            self.trace.push(format!(
                 "  {:?} {} {} by {:?}: {} {}",
                 options.source, row.department, row.address, row.matched_by, row.action, row.detail
             ));
@@ -342,7 +355,7 @@ impl Year {
 impl Drop for Year {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            println!("{}", self.diary.join("\n"));
+            println!("{}", self.trace.join("\n"));
         }
     }
 }

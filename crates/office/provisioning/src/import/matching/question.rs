@@ -1,0 +1,138 @@
+//! Decides whether a match is applied or asked about: rule 2 of `docs/same-person.md`.
+
+use catalogue::is_blocked;
+use catalogue::succession::{has_left, has_role_or_login, is_desk, is_name};
+use proto::v1::Person;
+
+use super::Matcher;
+use crate::import::DAY;
+use crate::import::rows::{Event, MatchedBy, Outcome, Question, Row, Skip, Wait};
+
+/// A provider may send a return and a new name in two requests.
+const DOUBT_AFTER_RETURN: u64 = 7 * DAY;
+
+impl Matcher<'_> {
+    /// Returns what a row does with its person; `None` if the administrator has answered that the row is another person.
+    pub(super) fn outcome(&self, row: &mut Row, person: &Person, by: MatchedBy) -> Option<Outcome> {
+        let is_outdated = self.lists_leaver(row, person, by);
+        let mut event = self.event(row, person, by).filter(|_| !is_outdated);
+        // The preview warns of these two, so "different" counts for them without a question.
+        if row.answers.denies() && (is_outdated || row.has_other_name(person)) {
+            event = event.or(Some(Event::Uncertain));
+        }
+        if let Some(event) = event.filter(|_| row.outcome == Outcome::Open) {
+            row.question.get_or_insert_with(|| Question::about(person, event));
+            if row.answers.denies() {
+                return None;
+            }
+            row.answers.is_same |= event == Event::NewId && self.options.accepts_new_ids;
+            if !row.answers.is_same {
+                return Some(Outcome::Waits(Wait::Answer));
+            }
+        }
+        Some(if is_outdated {
+            Outcome::Skipped(Skip::HasLeft)
+        } else if row.moves(self.editor, person) {
+            Outcome::Moves
+        } else {
+            Outcome::Describes
+        })
+    }
+
+    /// Returns whether a person has a role, a log-in, an invitation or a token.
+    pub(super) fn has_access(&self, person: &Person) -> bool {
+        has_role_or_login(person) || self.catalogue.credentials_of(&person.address).next().is_some()
+    }
+
+    /// Returns whether a file or a PBX still lists a person who has left. Such a row changes nothing, and so needs no question.
+    fn lists_leaver(&self, row: &Row, person: &Person, by: MatchedBy) -> bool {
+        let is_list = !row.is_account() && !row.is_scim();
+        let is_leaver = person.is_missing || is_blocked(person) && by == MatchedBy::Name;
+        is_list && is_leaver && !row.brings_back(self.editor, person) && row.agrees_with(person)
+    }
+
+    /// Returns why a row may be another person than its match.
+    fn event(&self, row: &Row, person: &Person, by: MatchedBy) -> Option<Event> {
+        let is_renamed = row.has_other_name(person) || row.has_new_external_id(person);
+        if row.deactivates() {
+            None
+        } else if row.has_other_id(person) {
+            Some(Event::NewId)
+        } else if has_left(person) && is_renamed {
+            Some(Event::ReturnsRenamed)
+        } else if is_renamed && self.has_just_returned(person) {
+            Some(Event::RenamedAfterReturn)
+        } else {
+            self.is_uncertain(row, person, by).then_some(Event::Uncertain)
+        }
+    }
+
+    /// An open question does not end with the week.
+    fn has_just_returned(&self, person: &Person) -> bool {
+        let returned_at = person.provenance.as_ref().map_or(0, |provenance| provenance.returned_at);
+        returned_at > 0 && (self.options.now < returned_at + DOUBT_AFTER_RETURN || person.waiting.is_some())
+    }
+
+    fn is_uncertain(&self, row: &Row, person: &Person, by: MatchedBy) -> bool {
+        let is_proved = by == MatchedBy::Id && is_id_credible(row, person);
+        if row.is_of_level_4() {
+            // A proved move is asked about at the holder of the number.
+            return !is_proved || person.address == row.address;
+        }
+        // Namesakes have equal rows, so an earlier answer does not cover a return.
+        let was_answered = row.is_confirmed_as(person) && !self.returns(row, person, by);
+        !is_proved
+            && !was_answered
+            && (row.has_foreign_name(person)
+                || changes_mail(row, person, by)
+                || self.changes_too_much(row, person, by))
+    }
+
+    /// A match without an id changes nothing about a person with a role or a log-in. For any other person, the row must agree in as many
+    /// facts as it differs in.
+    fn changes_too_much(&self, row: &Row, person: &Person, by: MatchedBy) -> bool {
+        let renames = renames(row, person);
+        let moves = row.moves(self.editor, person);
+        let returns = self.returns(row, person, by);
+        // Single sign-on and later rows would find the person by the new key.
+        let adds_key = by == MatchedBy::Name && row.has_new_key(person);
+        if self.has_access(person) && (renames || moves || returns || adds_key) {
+            return true;
+        }
+
+        // A joiner's first number is no difference. A leaver lacks a number because a successor has it.
+        let has_other_number = row.has_other_number(person) || moves && has_left(person);
+        let blocks = row.fields.is_blocked() && !is_blocked(person);
+        let differences = [renames, has_other_number, returns, blocks, adds_key];
+        let has_same_number = row.address == person.address;
+        let agreements = [row.has_same_mail(person), row.has_same_name(person), has_same_number];
+        count(&differences) > count(&agreements)
+    }
+
+    /// A new account gives a blocked leaver a phone again, although the block stays.
+    fn returns(&self, row: &Row, person: &Person, by: MatchedBy) -> bool {
+        let is_new_account = row.is_account() && by == MatchedBy::Name;
+        row.brings_back(self.editor, person) || is_new_account && has_left(person)
+    }
+}
+
+/// A clerk may type the id of another person, so outside SCIM an id needs a part of the name, or the mail address.
+fn is_id_credible(row: &Row, person: &Person) -> bool {
+    row.is_scim() || !row.has_foreign_name(person) || row.has_same_mail(person)
+}
+
+/// Returns whether the person gets another mail address, or the mail address another name. Single sign-on relies on that pair.
+fn changes_mail(row: &Row, person: &Person, by: MatchedBy) -> bool {
+    let renames_desk = by == MatchedBy::Address && row.has_other_name(person) && row.owns_name(person);
+    row.has_other_mail(person) || renames_desk && !person.email.is_empty()
+}
+
+/// Naming a desk is no renaming, nor is completing the name for a known mail address.
+fn renames(row: &Row, person: &Person) -> bool {
+    let completes = row.has_same_mail(person) && (row.has_similar_name(person) || !is_name(&person.name));
+    row.has_name() && !row.has_same_name(person) && !is_desk(person) && !completes
+}
+
+fn count(facts: &[bool]) -> usize {
+    facts.iter().filter(|holds| **holds).count()
+}
