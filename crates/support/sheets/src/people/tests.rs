@@ -25,7 +25,6 @@ fn the_exports_of_pbxs_and_address_books_give_the_same_person() {
         "address,name,email\n101@lab.test,Anna Berg,anna@example.com",
         "number,display name,mail\n１０１,Anna Berg,anna@example.com",
         "Staff;;\n;;\nDurchwahl;Vorname;Name;E-Mail\n101;Anna;Berg;anna@example.com",
-        "Employee #,First Name,Last Name,Extension,Email\n7,Anna,Berg,x101,anna@example.com",
         "extension,name,email\nExt. 101,Anna Berg,anna@example.com",
         "Employee,First Name,Last Name,Work Ext.,Email - Primary Work\n7,Anna,Berg,Ext: 101,anna@example.com",
         "Ext.\tFull name\tMail\n101,0\tAnna  Berg\tAnna <anna@example.com>",
@@ -91,6 +90,17 @@ fn a_login_is_read_only_beside_its_sip_password_and_a_block_always() {
     assert_eq!((first.sip_password(), first.login(), first.is_blocked), ("0123", "xK3", Some(true)));
     assert_eq!((&second.sip_password, &second.login, second.is_blocked), (&None, &None, Some(true)));
     assert_eq!(fields("address,sip_password\nanna,pw")[0].sip_password(), "pw");
+}
+
+#[test]
+fn a_staff_number_is_an_id_and_no_name() {
+    let fields =
+        read("Employee #,First Name,Last Name,Extension\n7,Anna,Berg,x101").rows.remove(0).fields.unwrap();
+
+    assert_eq!(
+        [fields.supplier_id(), fields.name(), &fields.address],
+        ["7", "Anna Berg", "sip:101@lab.test"]
+    );
 }
 
 #[test]
