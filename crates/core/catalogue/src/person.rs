@@ -255,11 +255,13 @@ pub fn shown(mut person: Person) -> v1::ShownPerson {
     v1::ShownPerson { has_sip_password, has_password, person: Some(person) }
 }
 
-/// Returns what colleagues dial: the shortest number among the addresses, or else the user of the main address.
+/// Returns what colleagues dial: the shortest number among the addresses, or else the user of the main address. Empty for a person
+/// who has lost the number.
 pub fn number(person: &Person) -> String {
     let users = [&person.address]
         .into_iter()
         .chain(&person.addresses)
+        .filter(|address| !crate::succession::is_address_without_number(address))
         .map(|address| PresentityKey::restored(address).user().into_owned());
     let numbers = users.clone().filter(|user| notation::normalise_number(user).is_some());
     numbers.min_by_key(String::len).or_else(|| users.into_iter().next()).unwrap_or_default()

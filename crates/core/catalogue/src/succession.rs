@@ -5,6 +5,7 @@ use proto::v1::{Person, PersonFields, Role, SourceKind, SupplierRecord, WaitingR
 use crate::account::{is_blocked, stored_ha1s};
 use crate::texts::PERSON_TEXTS;
 use crate::words::fold;
+use crate::{domain_of, slug};
 
 /// The name of SCIM among the suppliers of a person.
 pub const SCIM: &str = "scim";
@@ -14,6 +15,8 @@ pub const UNNAMED: &str = "";
 const MAX_SUPPLIERS: usize = 8;
 /// The hashes in `confirmed_rows`. Above: the oldest is removed.
 const MAX_CONFIRMED: usize = 12;
+/// The characters of a name that an address without a number keeps.
+const MAX_NAME_IN_ADDRESS: usize = 32;
 /// What lists call a desk without a user.
 const VACANCIES: [&str; 6] = ["vacant", "spare", "unassigned", "unused", "unbesetzt", "nicht belegt"];
 /// The supplier of Entra's exports. Its ids are GUIDs, which SCIM may send too.
@@ -132,6 +135,20 @@ pub fn has_number(person: &Person) -> bool {
 
 pub fn is_extension(address: &str) -> bool {
     address.split_once('@').is_some_and(|(user, _)| user.bytes().all(|byte| byte.is_ascii_digit()))
+}
+
+/// Returns an address such as `anna-berg--1a2b3c` in the domain of another address. The digits keep it apart from namesakes and accounts.
+pub fn address_without_number(name: &str, id: u64, neighbour: &str) -> String {
+    let name: String = slug(name).chars().filter(char::is_ascii).take(MAX_NAME_IN_ADDRESS).collect();
+    let name = if is_name(&name) { name.trim_matches('-') } else { "user" };
+    format!("{name}--{:06x}@{}", id & 0xff_ffff, domain_of(neighbour))
+}
+
+/// Returns whether [`address_without_number`] has made an address, which no phone can then dial.
+pub fn is_address_without_number(address: &str) -> bool {
+    let user = address.rsplit_once('@').unwrap_or_default().0;
+    user.rsplit_once("--")
+        .is_some_and(|(_, digits)| digits.len() == 6 && digits.bytes().all(|byte| byte.is_ascii_hexdigit()))
 }
 
 /// Returns whether an entry is only a number, such as a phone for which a PBX has vouched.

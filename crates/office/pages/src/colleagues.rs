@@ -106,6 +106,7 @@ struct Listing {
     warning: String,
     /// The named people whom the visitor may not see.
     hidden: Vec<String>,
+    unknown: Vec<String>,
     /// The named lists, without those that follow the directory.
     lists: Vec<PresentityKey>,
 }
@@ -305,7 +306,14 @@ impl Listing {
         let hidden = selection.hidden.iter().map(ToString::to_string).collect();
         let lists =
             selection.lists.iter().filter(|list| !catalogue::is_list_name(&list.user())).cloned().collect();
-        Listing { groups: groups.collect(), count, hidden, lists, ..Listing::default() }
+        Listing {
+            groups: groups.collect(),
+            count,
+            hidden,
+            unknown: selection.unknown.clone(),
+            lists,
+            ..Listing::default()
+        }
     }
 }
 

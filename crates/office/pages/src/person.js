@@ -26,11 +26,12 @@ if (statusForm()) {
     eachMinute();
   }, 61_000 - Date.now() % 60_000 + Math.random() * 15_000);
   eachMinute();
-  // Each other form loads the page again, which drops what was typed about calls.
+  // Each form loads the page again, which drops what was typed into the other forms.
   const callForm = document.querySelector(".my-calls");
   const isEdited = (field) => field.hasAttribute("aria-invalid") || field.value !== field.defaultValue || field.checked !== field.defaultChecked;
   main.addEventListener("submit", (event) => {
-    if (event.target !== callForm && all("input", callForm).some(isEdited) && !confirm(t("script-unsaved"))) event.preventDefault();
+    const others = [...all("input", callForm), statusForm().elements.note].filter((field) => field.form !== event.target);
+    if (others.some(isEdited) && !confirm(t("script-unsaved"))) event.preventDefault();
   });
   // A click on a status saves at once, so the button is only needed for a note or an end.
   main.addEventListener("input", ({ target }) => target.form?.classList.add("is-edited"));

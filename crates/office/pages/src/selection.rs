@@ -6,6 +6,7 @@ use api::clients::caller::Caller;
 use api::error::ApiError;
 use api::follow::selection::{BoardSection, IfUnknown, PeopleSelector, SelectedPeople};
 use api::rest::policy::PARKING;
+use axum::http::StatusCode;
 use placement::PresentityKey;
 use tracing::debug;
 
@@ -22,6 +23,8 @@ pub struct Selection {
     pub people: Arc<[PresentityKey]>,
     /// People whom the visitor may not see.
     pub hidden: Vec<PresentityKey>,
+    /// The names that mean no single person.
+    pub unknown: Vec<String>,
     /// Those of the named addresses that are lists.
     pub lists: Vec<PresentityKey>,
     pub board: Board,
@@ -41,27 +44,31 @@ pub async fn entries_of(pages: &Pages, caller: &Caller, name: &str) -> Vec<Prese
     }
 }
 
-/// Splits `alice bob` and `Sales Support` into their words. `Ada Arndt` stays whole, so that it is found or refused as a name.
-async fn split_phrases<'t>(selector: &PeopleSelector<'_>, texts: &[&'t str]) -> Vec<&'t str> {
+/// Returns the texts to select, and the names that mean no single person. A board goes on without these, because a colleague may have left.
+///
+/// `alice bob` and `Sales Support` are split into their words. `Ada Arndt` stays whole.
+async fn read_names<'t>(selector: &PeopleSelector<'_>, texts: &[&'t str]) -> (Vec<&'t str>, Vec<&'t str>) {
     let mut lookups = 0..selector.service.limits().name_lookups;
-    let mut split = Vec::new();
+    let mut selected = Vec::new();
+    let mut unknown = Vec::new();
     for &text in texts {
-        let Some((first, _)) = text
-            .split_once(char::is_whitespace)
-            .filter(|_| !text.starts_with('+') && lookups.next().is_some())
-        else {
-            split.push(text);
-            continue;
-        };
-        if !selector.is_known(text).await
+        let first_word = text.split_once(char::is_whitespace).map(|(first, _)| first);
+        let may_be_name =
+            text.starts_with(char::is_uppercase) || first_word.is_some() && !text.starts_with('+');
+        if !may_be_name || lookups.next().is_none() || selector.is_known(text).await {
+            selected.push(text);
+        } else if let Some(first) = first_word
             && (first.starts_with(char::is_lowercase) || selector.is_known(first).await)
         {
-            split.extend(text.split_whitespace());
+            selected.extend(text.split_whitespace());
         } else {
-            split.push(text);
+            match selector.select(&[text], IfUnknown::Refuse).await {
+                Err(error) if error.status() == StatusCode::BAD_REQUEST => unknown.push(text),
+                _ => selected.push(text),
+            }
         }
     }
-    split
+    (selected, unknown)
 }
 
 fn slots_among(selected: &SelectedPeople) -> Vec<PresentityKey> {
@@ -72,19 +79,22 @@ fn slots_among(selected: &SelectedPeople) -> Vec<PresentityKey> {
 impl Selection {
     pub async fn of(pages: &Pages, caller: &Caller, texts: &[&str]) -> Result<Selection, ApiError> {
         let selector = PeopleSelector { service: &pages.service, caller, max: MAX_PEOPLE };
-        Selection::open(
-            pages,
-            caller,
-            selector.select(&split_phrases(&selector, texts).await, IfUnknown::Show).await?,
-        )
-        .await
+        let (texts, unknown) = read_names(&selector, texts).await;
+        // Without any text, a user would get the own lists in place of the refusal.
+        let selected = if texts.is_empty() {
+            selector.select(&unknown, IfUnknown::Refuse).await?
+        } else {
+            selector.select(&texts, IfUnknown::Show).await?
+        };
+        let unknown = unknown.into_iter().map(str::to_owned).collect();
+        Ok(Selection { unknown, ..Selection::open(pages, caller, selected).await? })
     }
 
     /// The same for the stream of a page that is open.
     pub async fn of_stream(pages: &Pages, caller: &Caller, texts: &[&str]) -> Result<Selection, ApiError> {
         let selector = PeopleSelector { service: &pages.service, caller, max: MAX_PEOPLE };
-        Selection::open(pages, caller, selector.select_again(&split_phrases(&selector, texts).await).await?)
-            .await
+        let (texts, _) = read_names(&selector, texts).await;
+        Selection::open(pages, caller, selector.select_again(&texts).await?).await
     }
 
     async fn open(pages: &Pages, caller: &Caller, selected: SelectedPeople) -> Result<Selection, ApiError> {
@@ -100,6 +110,6 @@ impl Selection {
         let hidden = board.hidden.difference(&unnamed).map(|place| people[*place].clone()).collect();
         let visible = people.into_iter().enumerate().filter(|(place, _)| !board.hidden.contains(place));
         let people = visible.map(|(_, person)| person).collect();
-        Ok(Selection { groups: sections, people, hidden, lists, board })
+        Ok(Selection { groups: sections, people, hidden, unknown: Vec::new(), lists, board })
     }
 }

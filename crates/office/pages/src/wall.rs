@@ -41,6 +41,7 @@ struct WallPage {
     /// Keeps an operator with one customer; empty for other visitors.
     domain: String,
     hidden: Vec<String>,
+    unknown: Vec<String>,
     example: String,
     /// The form offers them as links.
     departments: Vec<v1::Department>,
@@ -150,6 +151,7 @@ pub async fn page(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
         of: of.join(", "),
         search: search.to_owned(),
         domain: if is_operator { domain.to_owned() } else { String::new() },
+        unknown: selection.unknown.clone(),
         hidden: selection.hidden.iter().map(ToString::to_string).collect(),
         example: pages.service.addresses.example(&caller, "alice"),
     };

@@ -25,6 +25,8 @@ use proto::v1::{AbsentPerson, ImportRow, Person, PlannedRow, Renumber, RowDecisi
 
 /// The lines that the warnings of one kind name.
 const MAX_WARNINGS: usize = 10;
+/// The verb in the warning about a waiting row.
+const WAITS: &str = "waits for a decision:";
 /// In milliseconds.
 const DAY: u64 = 24 * 3_600 * 1_000;
 /// The digits before the extension in a direct number. `1101` is another extension than `101`.
@@ -221,6 +223,11 @@ impl ImportPlan {
     /// The beginning of the warning for an administrator whom the own import moves.
     pub const OWN_MOVE: &str = "you move yourself";
 
+    /// Returns whether a warning is only for clients that do not show the waiting rows.
+    pub fn repeats_question(warning: &str) -> bool {
+        warning.contains(WAITS)
+    }
+
     /// Says why the plan needs a confirmation.
     pub fn large_change(&self) -> String {
         format!(
@@ -320,7 +327,7 @@ pub fn extensions_in(address: &str) -> impl Iterator<Item = &str> {
 
 fn why_skipped(row: &PlannedRow) -> String {
     let texts: Vec<_> = [&*row.address, &*row.name].into_iter().filter(|text| !text.is_empty()).collect();
-    let verb = if row.waits { "waits for a decision:" } else { "is skipped, because" };
+    let verb = if row.waits { WAITS } else { "is skipped, because" };
     let whom = if texts.is_empty() { String::new() } else { format!(" ({})", texts.join(", ")) };
     format!("line {}{whom} {verb} {}", row.line, row.detail)
 }

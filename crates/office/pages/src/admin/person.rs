@@ -241,7 +241,7 @@ async fn preview_merge(
     address: &PresentityKey,
 ) -> Result<(json::Person, json::Merged), ApiError> {
     let people = &visit.service().people;
-    let merge = json::MergeWith { with: visit.query.get("merge").to_owned(), preview: true };
+    let merge = json::MergeWith { with: other_entry(visit, address).await?, preview: true };
     let merged = json::Merged::from(people.merge(visit.caller(), address, merge, Precondition::NONE).await?);
     let other = if merged.former_address == address.as_str() {
         &merged.person.address
@@ -250,6 +250,23 @@ async fn preview_merge(
     };
     let details = people.get(visit.caller(), &PresentityKey::restored(other)).await?;
     Ok((details.person.unwrap_or_default().into(), merged))
+}
+
+/// Returns the address of the only other entry with the typed name or mail address, or else the typed text.
+async fn other_entry(visit: &Visit, own: &PresentityKey) -> Result<String, ApiError> {
+    let typed = visit.query.get("merge").trim();
+    // A search for 10 would find 101.
+    if !typed.starts_with(char::is_alphabetic) {
+        return Ok(typed.to_owned());
+    }
+    let request =
+        v1::FindPeopleRequest { search: typed.replace(['(', ')'], ""), limit: 3, ..Default::default() };
+    let found = visit.service().people.find(visit.caller(), request).await?;
+    let addresses = found.people.into_iter().filter_map(|shown| Some(shown.person?.address));
+    match &addresses.filter(|address| address != own.as_str()).collect::<Vec<_>>()[..] {
+        [only] => Ok(only.clone()),
+        _ => Ok(typed.to_owned()),
+    }
 }
 
 fn other_numbers(person: &json::Person) -> String {

@@ -34,7 +34,7 @@ struct DetailsPage {
     frame: Frame,
     shown: Shown,
     email: String,
-    /// The link that a phone program dials; empty for a screen, and for the own details.
+    /// The link that a phone program dials; empty for a screen, for the own details, and for a person without a number.
     link: String,
     is_person: bool,
     is_slot: bool,
@@ -91,7 +91,11 @@ impl DetailsPage {
         let can_call = pbx.can_call && !dialling::would_fail(service, caller, &pbx, &number(&shown)).await;
         let is_slot = matches!(subject, Subject::ParkingSlot);
         let person = if let Subject::Person(person) = subject { Some(person) } else { None };
-        let link = if caller.own_address() == Some(who) || matches!(caller.rights, Some(Rights::Screen(_))) {
+        let has_no_number = person.as_ref().is_some_and(|person| catalogue::number(person).is_empty());
+        let link = if has_no_number
+            || caller.own_address() == Some(who)
+            || matches!(caller.rights, Some(Rights::Screen(_)))
+        {
             String::new()
         } else if is_number(&number(&shown)) {
             format!("tel:{}", number(&shown).replace('#', "%23"))

@@ -546,6 +546,7 @@ wall-people = Personen
 wall-parking = Parkpositionen
 wall-full = Vollbild
 wall-other = Andere Personen
+wall-unknown = Nicht angezeigt, weil nicht genau eine Person so heißt:
 wall-hidden = Nicht angezeigt, weil Ihnen die Berechtigung fehlt:
 wall-choose = Wer soll angezeigt werden?
 wall-lists = Personen und Listen
@@ -565,7 +566,7 @@ script-lost = Keine Verbindung. Dies ist der Stand von { $time }.
 script-outdated = Die Server antworten nicht. Die Seite ist möglicherweise veraltet.
 script-pbx-down = Es besteht keine Verbindung zur Telefonanlage. Anrufe können hier fehlen, und der Status kann falsch sein.
 script-retry = Keine Verbindung. Versuchen Sie es noch einmal.
-script-unsaved = Ihre Änderungen an den Anrufeinstellungen sind nicht gespeichert. Ohne sie fortfahren?
+script-unsaved = Ihre Änderungen in einem anderen Teil dieser Seite sind nicht gespeichert. Ohne sie fortfahren?
 
 ## Refusals of forms, calls and lists
 

@@ -573,6 +573,7 @@ wall-people = People
 wall-parking = Parking slots
 wall-full = Full screen
 wall-other = Other people
+wall-unknown = Not shown, because no single person has this name:
 wall-hidden = Not shown, because you may not see them:
 wall-choose = Choose who is on the board
 wall-lists = People and lists
@@ -592,7 +593,7 @@ script-lost = No connection. This is the state of { $time }.
 script-outdated = The presence servers do not answer. The page may be outdated.
 script-pbx-down = There is no connection to the phone system. Calls may be missing here, and statuses may be wrong.
 script-retry = No connection. Try again.
-script-unsaved = Your changes to the call settings are not saved. Continue without them?
+script-unsaved = Your changes in another part of this page are not saved. Continue without them?
 
 ## Refusals of forms, calls and lists
 

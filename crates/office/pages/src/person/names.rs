@@ -67,7 +67,7 @@ impl ColleagueNames {
         // The search of the directory also matches departments, and "Tina" in "Martina".
         let words = Words::of(name);
         let mut matches: Vec<_> =
-            self.people.iter().filter(|person| words.match_whole_words(&person.name)).collect();
+            self.reachable().filter(|person| words.match_whole_words(&person.name)).collect();
         if let Some(target) = target {
             let is_current = self.person(target).is_some_and(|person| matches.contains(&person));
             if is_current {
@@ -110,7 +110,7 @@ impl ColleagueNames {
 
     /// Returns the labels of the colleagues to whom calls may be forwarded.
     pub fn suggestions(&self, limits: &TargetLimits) -> Vec<String> {
-        let targets = self.people.iter().map(|person| (person, self.target(person)));
+        let targets = self.reachable().map(|person| (person, self.target(person)));
         let allowed = targets.filter(|(_, target)| !limits.forbid(target));
         let mut labels: Vec<_> = allowed.map(|(person, target)| labelled(person, target.as_str())).collect();
         labels.sort();
@@ -182,6 +182,10 @@ impl ColleagueNames {
         } else {
             ForwardTarget::Uri(PresentityKey::restored(&person.address).uri())
         }
+    }
+
+    fn reachable(&self) -> impl Iterator<Item = &v1::Person> {
+        self.people.iter().filter(|person| !catalogue::number(person).is_empty())
     }
 
     fn person(&self, target: &str) -> Option<&v1::Person> {

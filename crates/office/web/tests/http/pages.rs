@@ -306,7 +306,9 @@ async fn a_name_on_a_board_is_resolved_or_refused() {
     let mut browser = Browser::new(&api);
     browser.log_in_with(TOKEN).await;
 
-    for (name, expected) in [("Ada+Arndt", &["812"][..]), ("Zoe+Zett", &[])] {
+    for (name, expected) in
+        [("Ada+Arndt", &["812"][..]), ("Zoe+Zett", &[]), ("Zoe+Zett,Ada+Arndt,Slaes", &["812"])]
+    {
         let page = browser.get(&format!("/wall?of={name}")).await.text().await.unwrap();
 
         let shown: Vec<_> =

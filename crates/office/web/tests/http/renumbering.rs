@@ -63,3 +63,22 @@ async fn a_merge_keeps_the_number_the_role_the_forwards_and_the_places_in_the_fo
     );
     assert_eq!(api.ask(Method::GET, "/v1/people/ben@vedette.test", TOKEN, &Value::Null).await.0, 404);
 }
+
+#[tokio::test]
+async fn a_forward_stays_at_a_desk_whose_user_loses_the_number() {
+    const RULES: &str = "/v1/call-rules/813@vedette.test";
+    let (_manager, api) = Api::with_manager().await;
+    api.add_person("812", "Di").await;
+    api.add_person("813", "Cleo").await;
+    api.operate(Method::PUT, RULES, json!({"forward": {"default": {"busy": "812"}}})).await;
+
+    let di =
+        api.operate(Method::POST, "/v1/people/812@vedette.test/extension", json!({"to": "di--1a2b3c"})).await;
+
+    until("the documents have moved", async || {
+        api.ask(Method::GET, "/v1/call-rules/di--1a2b3c@vedette.test", TOKEN, &Value::Null).await.0 == 200
+    })
+    .await;
+    assert!(api.operate(Method::GET, RULES, Value::Null).await.to_string().contains(r#""to":"812""#));
+    assert_eq!(di["number"], "");
+}

@@ -7,7 +7,7 @@ use http_api::json::{ImportAbsentee, ImportLine, Imported, ImportedRow, Refusal}
 use http_api::names::{FILE, NDJSON};
 use http_api::query::{ImportOrigin, ImportQuery};
 use http_api::routes;
-use provisioning::RowAction;
+use provisioning::{ImportPlan, RowAction};
 
 use crate::client::{Client, MAX_ANSWER};
 use crate::failure::Failure;
@@ -178,12 +178,10 @@ fn open_questions(imported: &Imported) -> String {
 
 fn show(imported: &Imported, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
     // The view lists the questions.
-    let is_question =
-        |warning: &str| imported.rows.iter().any(|row| row.waits && warning.ends_with(&row.detail));
     imported
         .warnings
         .iter()
-        .filter(|warning| as_json || !is_question(warning))
+        .filter(|warning| as_json || !ImportPlan::repeats_question(warning))
         .for_each(|warning| warn(warning));
     answer(out, as_json, imported, view)?;
     match imported.refused {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use catalogue::succession::is_address_without_number;
 use catalogue::{Catalogue, Renumbering, RenumberingStage};
 use document_kinds::{DocumentKind, StoredDocument, placeholder};
 use placement::PresentityKey;
@@ -20,6 +21,8 @@ pub(super) struct Batch {
     /// The addresses and logins of the erased people.
     erased: BTreeSet<PresentityKey>,
     new_addresses: BTreeMap<PresentityKey, PresentityKey>,
+    /// The same for call rules. A forward stays at a desk whose user has lost the number, because the calls would otherwise ring nowhere.
+    new_targets: BTreeMap<PresentityKey, PresentityKey>,
 }
 
 /// The bytes of the names in one `Erase`, unless one version of the catalogue has more.
@@ -130,6 +133,8 @@ impl Batch {
             batch.upto = since;
             batch.erased.extend(people.iter().flat_map(catalogue::names).map(PresentityKey::restored));
             batch.new_addresses.extend(renumberings.iter().copied().filter_map(replacement));
+            let reachable = renumberings.iter().filter(|one| !is_address_without_number(one.to.as_str()));
+            batch.new_targets.extend(reachable.copied().filter_map(replacement));
             batch.renumberings.extend(renumberings.into_iter().cloned());
         }
         debug_assert!(
@@ -144,7 +149,9 @@ impl Batch {
     }
 
     fn changed(&self, domain: &str, kind: DocumentKind, document: &Bytes) -> Option<Bytes> {
-        let renumbered = kind.with_addresses(document, domain, &self.new_addresses);
+        let new_addresses =
+            if kind == DocumentKind::CallRules { &self.new_targets } else { &self.new_addresses };
+        let renumbered = kind.with_addresses(document, domain, new_addresses);
         if self.erased.is_empty() {
             return renumbered;
         }

@@ -69,7 +69,9 @@ fn effects(MergePlan { moving, staying }: &MergePlan, person: &Person) -> Vec<St
         format!(
             "Colleagues' rules and lists that name {former} then name {kept}. The entry keeps one id of each source."
         ),
-        format!("{former} becomes free, and its history is deleted. The sessions of both entries end."),
+        format!(
+            "{former} becomes free, and its history is deleted. Remove it from your lists, or an import adds it again. The sessions of both entries end."
+        ),
     ];
     if both(|entry| !entry.password_hash.is_empty()) || both(|entry| entry.identity.is_some()) {
         effects.push(format!("Both entries have a log-in; that of {former} is kept."));

@@ -212,7 +212,9 @@ impl Preview {
             .warnings
             .iter()
             .any(|warning| warning.starts_with(ImportPlan::OWN_MOVE) || warning == catalogue::OWN_LOCK_OUT);
-        self.warnings = import.warnings.iter().map(|warning| sentence(warning).replace('`', "\"")).collect();
+        // The questions have a part of their own.
+        let warnings = import.warnings.iter().filter(|warning| !ImportPlan::repeats_question(warning));
+        self.warnings = warnings.map(|warning| sentence(warning).replace('`', "\"")).collect();
 
         let kept: BTreeSet<_> = fields.all("keep").collect();
         for is_disabled in [false, true] {

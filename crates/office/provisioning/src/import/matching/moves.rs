@@ -3,12 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use catalogue::succession::is_extension;
+use catalogue::succession::{address_without_number, is_extension};
 use catalogue::{Editor, RenumberingPlan, Tenancy};
 use proto::v1::{Person, Role};
 
 use super::Matcher;
-use super::numbers::address_without_number;
 use crate::import::ImportPlan;
 use crate::import::rows::{Fate, Outcome, Row, Skip, Wait};
 

@@ -2,18 +2,15 @@
 
 use std::collections::BTreeSet;
 
+use catalogue::BadChange;
 use catalogue::BadChangeKind::Conflict;
-use catalogue::succession::{UNNAMED, has_left, has_number, is_desk, is_name};
-use catalogue::{BadChange, domain_of, slug};
+use catalogue::succession::{UNNAMED, address_without_number, has_left, has_number, is_desk, is_name};
 use proto::v1::{Person, SourceKind};
 
 use super::Matcher;
 use crate::import::RowSource;
 use crate::import::ownership::number_owner;
 use crate::import::rows::{Event, Fate, Match, MatchedBy, Outcome, Question, Row, Skip, Wait};
-
-/// The characters of a name that an address without a number keeps.
-const MAX_NAME_IN_ADDRESS: usize = 32;
 
 /// What follows from a row whose address another entry has.
 enum Handover {
@@ -272,11 +269,4 @@ fn may_be_double(row: &Row, mover: &Person, holder: &Person) -> bool {
         [mover, holder].into_iter().all(|person| catalogue::succession::scim_id(person).is_some());
     let has_fitting_name = row.has_part_of_name(holder) || !is_name(&holder.name);
     !has_number(mover) && !are_users_of_scim && !row.has_other_id(holder) && has_fitting_name
-}
-
-/// Returns an address such as `anna-berg-1a2b3c` in the domain of another address. The digits keep it apart from namesakes and accounts.
-pub(super) fn address_without_number(name: &str, id: u64, neighbour: &str) -> String {
-    let name: String = slug(name).chars().filter(char::is_ascii).take(MAX_NAME_IN_ADDRESS).collect();
-    let name = if is_name(&name) { name.trim_matches('-') } else { "user" };
-    format!("{name}-{:06x}@{}", id & 0xff_ffff, domain_of(neighbour))
 }
