@@ -34,13 +34,17 @@ pub(crate) fn merged(moving: Person, staying: Person) -> Person {
         is_sip_login_closed: staying.is_sip_login_closed || role != staying.role(),
         provenance: Some(Provenance {
             named_by: named_by(named).into(),
+            leaver_id_hash: current.provenance.as_ref().map_or(0, |provenance| provenance.leaver_id_hash),
             ..staying.provenance.clone().unwrap_or_default()
         }),
         ..staying.clone()
     };
     // A deactivation has often reached only one of the two entries. The block of a hidden entry is from an earlier employment.
-    if is_blocked(&moving) && !moving.is_missing {
-        person.account.get_or_insert_default().is_blocked = true;
+    let stays_blocked = [&moving, &staying]
+        .into_iter()
+        .any(|entry| is_blocked(entry) && entry.is_missing == person.is_missing);
+    if stays_blocked != is_blocked(&person) {
+        person.account.get_or_insert_default().is_blocked = stays_blocked;
     }
     person.addresses.extend_from_slice(&moving.addresses);
     person.addresses.truncate(MAX_ADDRESSES);

@@ -42,7 +42,15 @@ pub(super) fn list(editor: Editor<'_>, rows: &[Row], options: &ImportOptions, pl
         rows.iter().filter(|row| row.displaces_unasked()).map(|row| row.domain.clone()).collect();
     let mut not_hidden = Vec::new();
     if options.is_complete {
-        for person in missing(editor, rows, options.source) {
+        let mut people = missing(editor, rows, options.source);
+        if !editor.has_accounts && !matches!(options.source, RowSource::Accounts | RowSource::Supply) {
+            // The next list of accounts would show these people again.
+            let count = people.extract_if(.., |person| person.is_supplied).count();
+            if count > 0 {
+                plan.warnings.push(format!("{count} of the missing people stay until their accounts are removed from billing or the accounts file"));
+            }
+        }
+        for person in people {
             let is_changed = may_change(&person) && options.hides(&person.address);
             if may_change(&person) {
                 let list = if is_changed { &mut displaced } else { &mut not_hidden };
@@ -123,11 +131,9 @@ fn missing(editor: Editor<'_>, rows: &[Row], source: RowSource) -> Vec<Person> {
             || name_owner(person) == SourceKind::Pbx
             || !person.supplier_id.is_empty() && !editor.has_accounts
     };
-    // The next list of accounts would show a supplied person again.
     unlisted
         .filter(is_expected)
         .filter(|person| person.erasure == 0 && (!person.is_missing || can_return(person)))
-        .filter(|person| !person.is_supplied || editor.has_accounts || source == RowSource::Accounts)
         .collect()
 }
 

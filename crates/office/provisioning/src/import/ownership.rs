@@ -1,7 +1,7 @@
 //! Which source may change the name and the number of a person. Two sources that disagree would otherwise undo each other's changes, and
 //! each move deletes a history.
 
-use catalogue::succession::{has_left, has_number, is_extension, named_by, scim_id};
+use catalogue::succession::{has_left, has_number, is_extension, is_other_name, named_by, scim_id};
 use catalogue::{Editor, is_blocked};
 use proto::v1::SourceKind::{Accounts, File, Pbx, Provider, Unknown};
 use proto::v1::{Person, SourceKind};
@@ -11,7 +11,14 @@ use super::rows::Row;
 impl Row {
     /// Returns whether the row may change the name and the mail address of a person.
     pub fn owns_name(&self, person: &Person) -> bool {
-        self.overrides_owners() || name_rank(self.kind) >= name_owner(person)
+        self.overrides_owners()
+            || name_rank(self.kind) >= name_owner(person) && !self.has_replaced_name(person)
+    }
+
+    /// Returns whether the row has a former name, which the other source of its rank has replaced.
+    fn has_replaced_name(&self, person: &Person) -> bool {
+        let is_former = is_other_name(&person.name, self.fields.name()) && !self.has_other_name(person);
+        matches!((self.kind, named_by(person)), (File, Accounts) | (Accounts, File)) && is_former
     }
 
     /// Returns whether the row may take a person away from the present number.
@@ -64,7 +71,9 @@ impl Row {
     pub fn brings_back(&self, editor: Editor<'_>, person: &Person) -> bool {
         let unblocks = self.fields.is_blocked == Some(false) && (self.is_scim() || scim_id(person).is_none());
         if self.is_account() {
-            person.is_missing
+            // The account of a user whom SCIM has deleted may stay for months.
+            let is_deleted = is_blocked(person) && named_by(person) == Provider && scim_id(person).is_none();
+            person.is_missing && !is_deleted
         } else if person.is_missing && (editor.has_accounts || !person.is_supplied) {
             // The provider would never show an active user again whom a file has hidden.
             let undoes_hiding = self.kind == File && scim_id(person).is_some() && !is_blocked(person);
@@ -98,7 +107,7 @@ pub(super) fn number_owner(editor: Editor<'_>, person: &Person) -> SourceKind {
 }
 
 pub(super) fn name_owner(person: &Person) -> SourceKind {
-    named_by(person).max(if person.is_supplied { File } else { Pbx })
+    name_rank(named_by(person)).max(if person.is_supplied { File } else { Pbx })
 }
 
 pub(super) fn name_rank(kind: SourceKind) -> SourceKind {

@@ -374,6 +374,9 @@ impl Recorder<'_> {
         {
             provenance.set_named_by(name_rank(row.kind));
         }
+        if before.is_some_and(|before| is_other_name(&before.name, &person.name)) {
+            provenance.set_named_by(row.kind);
+        }
         let owner = number_owner(self.editor, person);
         let has_phones = row.is_account() || row.kind == SourceKind::Pbx && owner != SourceKind::Accounts;
         let has_number = row.has_number() && row.sent_address() == person.address;

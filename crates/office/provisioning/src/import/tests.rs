@@ -364,6 +364,22 @@ fn a_new_id_of_an_account_without_a_name_erases_no_named_person() {
     assert_eq!(actions(&importer(&tenancy).supply(&[account("101", "2")], complete(), || 9)), ["waits"]);
 }
 
+#[test]
+fn a_file_and_the_accounts_do_not_undo_each_others_new_names() {
+    for [first, second] in [[RowSource::File, RowSource::Supply], [RowSource::Supply, RowSource::File]] {
+        let mut tenancy = empty();
+
+        for (source, line) in
+            [(first, "101,Cleo Ott,cleo"), (second, "101,Cleo Wolf,cleo"), (first, "101,Cleo Ott,cleo")]
+        {
+            let options = ImportOptions { source, ..ImportOptions::default() };
+            tenancy = stored(&tenancy, importer(&tenancy).plan(rows(&[line]), &options, || 9));
+        }
+
+        assert_eq!(everybody(&tenancy), ["101 Cleo Wolf user"]);
+    }
+}
+
 fn empty() -> Tenancy {
     Tenancy::new(Configured {
         domains: vec!["lab.test".into(), "other.test".into()],

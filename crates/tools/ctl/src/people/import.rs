@@ -165,12 +165,20 @@ fn list(items: Vec<String>) -> Option<String> {
 
 fn open_questions(imported: &Imported) -> String {
     let (open, ready): (Vec<_>, Vec<_>) = imported.rows.iter().partition(|row| row.waits);
+    let new_ids = open
+        .iter()
+        .filter_map(|row| row.question.as_ref())
+        .filter(|question| question.event == "new_id")
+        .count();
     let open = open.iter().map(|row| format!("{}: {}", row.address, row.detail));
     let ready =
         ready.iter().map(|row| format!("{} {}: {} {}", row.address, row.name, row.action, row.detail));
     let parts = [
         listed("open (answer with --same, --different or --skip, and the address)", open.collect()),
         listed("without a question (--confirm applies them)", ready.collect()),
+        (new_ids > 1).then(|| {
+            format!("If the source has given its people new ids, --new-ids answers {new_ids} of these.")
+        }),
     ];
     let text = parts.into_iter().flatten().collect::<Vec<_>>().join("\n\n");
     if text.is_empty() { "No question is open.".to_owned() } else { text }

@@ -67,7 +67,7 @@ fn effects(MergePlan { moving, staying }: &MergePlan, person: &Person) -> Vec<St
             "Rules, forwards, contacts and the calendar of {former} move there. Where both entries have one of these, that of {former} is kept."
         ),
         format!(
-            "Colleagues' rules and lists that name {former} then name {kept}. The entry keeps one id of each source."
+            "Colleagues' rules and lists that name {former} then name {kept}; a colleague who allows one entry and blocks the other then allows the person. The entry keeps one id of each source."
         ),
         format!(
             "{former} becomes free, and its history is deleted. Remove it from your lists, or an import adds it again. The sessions of both entries end."

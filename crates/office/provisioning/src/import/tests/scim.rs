@@ -270,3 +270,16 @@ fn a_user_of_scim_whose_account_goes_to_a_newcomer_is_not_hidden() {
 
     assert_eq!(everybody(&supply(&tenancy, "108,Zoe")).len(), 2);
 }
+
+#[test]
+fn an_account_does_not_show_a_deleted_user_again() {
+    let scim = ImportOptions { source: RowSource::Scim, ..ImportOptions::default() };
+    let accounts = [account("104", "1")];
+    let tenancy = supplied(&send_user(&empty(), "104,Di", 0, None), &accounts);
+    let removal =
+        ImportRow { person: person(&tenancy, "104").id, is_removal: true, ..rows(&["104"]).remove(0) };
+
+    let tenancy = stored(&tenancy, importer(&tenancy).plan(vec![removal], &scim, || 9));
+
+    assert!(person(&supplied(&tenancy, &accounts), "104").is_missing);
+}
