@@ -28,8 +28,8 @@ PATIENCE = 60  # the longest time for the start of a program and for a page, in 
 # The file, the account (none for the operator's token), the page, and the height.
 PICTURES = [
     ("reception", "reception", "/reception", 506),
-    ("my-status", "alice", "/me", 740),
-    ("administrator", "admin", "/admin", 680),
+    ("my-status", "alice", "/me", 700),
+    ("administrator", "admin", "/admin", 590),
     ("operator", None, f"/operator/customers?name={DOMAIN}", 680),
 ]
 # The statuses of the people, in turn.
@@ -186,10 +186,13 @@ def main() -> None:
         contextlib.closing(Browser(Path(folder))) as browser,
     ):
         set_statuses(site)
+        # In a lower window, reception would open in the compact view.
+        window = max(height for *_, height in PICTURES)
+        browser.call("Emulation.setDeviceMetricsOverride", width=WIDTH, height=window, deviceScaleFactor=1, mobile=False)
         for name, account, path, height in PICTURES:
-            browser.call("Emulation.setDeviceMetricsOverride", width=WIDTH, height=height, deviceScaleFactor=1, mobile=False)
             browser.log_in(site, account, path)
-            picture = base64.b64decode(browser.call("Page.captureScreenshot")["data"])
+            clip = {"x": 0, "y": 0, "width": WIDTH, "height": height, "scale": 1}
+            picture = base64.b64decode(browser.call("Page.captureScreenshot", clip=clip)["data"])
             if len(picture) >= MAX_BYTES:
                 sys.exit(f"pictures.py: {name}.png would have {len(picture)} bytes, more than {MAX_BYTES}; lower its height")
             (pictures / f"{name}.png").write_bytes(picture)
