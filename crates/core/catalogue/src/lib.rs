@@ -56,7 +56,7 @@ pub use merging::MergePlan;
 pub use person::{Continuity, Editor, SOURCE_NOTES, changed, differences, number, shown};
 use placement::PresentityKey;
 use proto::v1;
-pub use records::search::{LIST_PREFIXES, PeopleQuery, is_list_name, list_address, slug};
+pub use records::search::{LIST_PREFIXES, PeopleQuery, is_list_name, list_address};
 pub use records::{
     Catalogue, CatalogueNews, CatalogueRefusal, Renumbering, RenumberingStage, RightsVersion, names,
 };
@@ -66,7 +66,7 @@ pub use succession::{SCIM, supplier_record};
 pub use tenancy::{Configured, DomainUsage, PeopleRoom, Tenancy};
 pub use texts::{PERSON_TEXTS, PersonText, PersonTextKind, email, text};
 pub use vouching::{HIDDEN_BY_LIST, PhoneEvidence};
-pub use words::{Words, fold};
+pub use words::{Words, fold, slug};
 
 /// The name of a session that began with the password of the person's phones.
 pub const BY_SIP_PASSWORD: &str = "phone's password";

@@ -3,8 +3,8 @@
 use placement::PresentityKey;
 use proto::v1::{self, Person};
 
-use crate::records::search::{DEPARTMENT, EVERYBODY, LIST_PREFIXES, PeopleQuery, are_colleagues, slug};
-use crate::words::fold;
+use crate::records::search::{DEPARTMENT, EVERYBODY, LIST_PREFIXES, PeopleQuery, are_colleagues};
+use crate::words::{fold, slug};
 use crate::{BadChange, BadChangeKind, Tenancy, covers, domain_of};
 
 /// The least similarity of a name that is suggested for another.

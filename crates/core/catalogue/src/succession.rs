@@ -3,9 +3,9 @@
 use proto::v1::{Person, PersonFields, Role, SourceKind, SupplierRecord, WaitingRow};
 
 use crate::account::{is_blocked, stored_ha1s};
+use crate::domain_of;
 use crate::texts::PERSON_TEXTS;
-use crate::words::fold;
-use crate::{domain_of, slug};
+use crate::words::{fold, slug};
 
 /// The name of SCIM among the suppliers of a person.
 pub const SCIM: &str = "scim";

@@ -200,6 +200,16 @@ pub fn fold(text: &str) -> String {
     ComposingNormalizerBorrowed::new_nfc().normalize(&folded).into_owned()
 }
 
+/// Returns the name of a department as it stands in an address: `Research & Development` is `research-development`.
+pub fn slug(department: &str) -> String {
+    let folded = fold(department).replace('+', " plus ").replace('#', " sharp ");
+    folded
+        .split(|letter: char| !letter.is_alphanumeric())
+        .filter(|word| !word.is_empty())
+        .collect::<Vec<_>>()
+        .join("-")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -9,7 +9,7 @@ use proto::v1::{self, Person};
 use crate::domain_of;
 use crate::records::{Catalogue, Encoded};
 use crate::succession::has_left;
-use crate::words::{Rank, Searched, Words, fold, spellings};
+use crate::words::{Rank, Searched, Words, fold, slug, spellings};
 
 /// The user in the address of a tenant's list, and the begin of that of a department's.
 pub(crate) const EVERYBODY: &str = "everybody";
@@ -211,16 +211,6 @@ pub(crate) fn sort_key(person: &Person) -> String {
         &spellings(&person.name),
     ];
     parts.join(NEXT.encode_utf8(&mut [0; 1]))
-}
-
-/// Returns the name of a department as it stands in an address: `Research & Development` is `research-development`.
-pub fn slug(department: &str) -> String {
-    let folded = fold(department).replace('+', " plus ").replace('#', " sharp ");
-    folded
-        .split(|letter: char| !letter.is_alphanumeric())
-        .filter(|word| !word.is_empty())
-        .collect::<Vec<_>>()
-        .join("-")
 }
 
 /// Returns whether the user of an address has the form of a list of the catalogue.
