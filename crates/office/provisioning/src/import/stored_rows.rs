@@ -189,10 +189,12 @@ fn withdrawn(editor: Editor<'_>, rows: &[Row], options: &ImportOptions) -> Vec<S
 
     if options.source == RowSource::Scim {
         for row in new_rows() {
-            // A request that only repeats a number leaves the wish for that number.
+            // A request that only repeats a number leaves the wish for that number. A request that waits replaces the wish, which
+            // would otherwise hide its question.
             let is_repeat = |keeper: &Person| {
                 !row.is_extension
                     && !row.deactivates()
+                    && !row.waits()
                     && keeper.address == row.address
                     && row.main() != Some(&row.address)
             };

@@ -17,7 +17,7 @@ use crate::ScimUser;
 /// In an ordinary year, with an id in every source.
 const MAX_QUESTIONS: usize = 3;
 /// Each has a rare coincidence that the first years lack.
-const KEPT_YEARS: [usize; 8] = [690, 702, 1153, 2175, 2782, 3379, 9238, 9560];
+const KEPT_YEARS: [usize; 9] = [690, 702, 1153, 2175, 2782, 3379, 6284, 9238, 9560];
 
 struct Year {
     company: Company,
