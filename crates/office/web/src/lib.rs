@@ -95,6 +95,12 @@ impl Web {
         announcement::server_name(self.config.listen).unwrap_or_else(|| self.address().to_string())
     }
 
+    /// Returns the readiness that `/readyz` reports.
+    pub fn ready(&self) -> health::Ready {
+        let ready = self.config.ready.clone();
+        if self.config.needs_manager { both(ready, self.managers.clone()) } else { ready }
+    }
+
     pub fn set_metrics_access(&mut self, access: MetricsAccess) {
         self.metrics_access = access;
     }
@@ -115,10 +121,10 @@ impl Web {
     }
 
     async fn run(self, shutdown: CancellationToken) {
+        let ready = self.ready();
         let Web { config, server, managers, access, metrics_access, sessions, brand, languages, reloader } =
             self;
         let service = Arc::new(ApiService::new(managers.clone(), access, &config, shutdown.clone()));
-        let ready = if config.needs_manager { both(config.ready, managers.clone()) } else { config.ready };
         let trusted_proxies: proxies::TrustedProxies = Arc::new(RwLock::new(config.trusted_proxies.into()));
         // The timeout of a call begins with its first byte, not when its message is complete.
         let calls = Router::new()

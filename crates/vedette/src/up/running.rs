@@ -31,8 +31,6 @@ pub struct BoundRoles {
     web: Web,
     adapter: Option<AuthAdapter>,
     pub managers: Vec<(Manager, Arc<ManagerOffice>)>,
-    /// Whether the dispatcher reaches a manager that serves.
-    ready: Ready,
 }
 
 pub struct RunningCluster {
@@ -58,7 +56,7 @@ impl BoundRoles {
         let dispatcher = process.bind_dispatcher(config).await?;
         let ready = shutdown::ready_until(&process.shutdown, roles::cluster_ready(&dispatcher));
         let config = settings.web_config(settings.http.listen.context("`http.listen` is missing")?)?;
-        let web = process.bind_api(web::ApiConfig { ready: ready.clone(), ..config }).await?;
+        let web = process.bind_api(web::ApiConfig { ready, ..config }).await?;
         set_bound_addresses(settings, web.address(), dispatcher.listeners());
         let mut adapter = None;
         if let Some(source) = accounts {
@@ -71,7 +69,7 @@ impl BoundRoles {
             let (config, office) = member(settings, index, ports, folder).manager_config()?;
             managers.push(process.bind_manager(config, office).await?);
         }
-        Ok(BoundRoles { dispatcher, web, adapter, managers, ready })
+        Ok(BoundRoles { dispatcher, web, adapter, managers })
     }
 
     pub fn start(self) -> RunningCluster {
@@ -89,7 +87,8 @@ impl BoundRoles {
             checks.push(roles::without_warning(manager.ready()));
             managers.spawn_vital("a manager", manager.serve(office, managers.stopping()));
         }
-        checks.push(self.ready);
+        // The banner follows these checks, and a script that waits for the banner must find `/readyz` and the API ready.
+        checks.push(self.web.ready());
         let never_drained = CancellationToken::new();
         phones.spawn_vital(
             "the dispatcher",
