@@ -167,7 +167,12 @@ pub fn has_left(person: &Person) -> bool {
 
 /// Returns whether both texts are names, and differ in more than their spelling.
 pub fn is_other_name(before: &str, after: &str) -> bool {
-    before != after && is_name(before) && is_name(after) && name_hash(before) != name_hash(after)
+    before != after
+        && is_name(before)
+        && is_name(after)
+        && name_hash(before) != name_hash(after)
+        // `O'Brien` and `OBrien` have other words.
+        && name_words(before).concat() != name_words(after).concat()
 }
 
 /// Returns a hash that is equal for `Müller, Anna` and `Dr. Anna Mueller`. Records store it, so it must not change.

@@ -45,6 +45,8 @@ pub struct ImportPlan {
     /// People who take aliases from others, with all their aliases.
     pub aliases: Vec<(String, Vec<String>)>,
 
+    /// The catalogue as the erasures and the renumberings will leave it. Limits count from there, or each move would count as a new person.
+    pub after_moves: Tenancy,
     pub rows: Vec<PlannedRow>,
     pub absent: Vec<AbsentPerson>,
     /// The people who are hidden, moved or erased without an answer.
@@ -172,6 +174,7 @@ impl Importer<'_> {
             let warnings = absence::emptied_departments(&tenancy, &plan);
             plan.warnings.extend(limited(warnings, "empty a department"));
         }
+        plan.after_moves = tenancy;
         plan
     }
 

@@ -306,10 +306,22 @@ fn first_text(row: &Row, columns: &[usize], field: HolderField) -> Result<String
         }
         let text = unguarded(if field == HolderField::Email { primary_address(text) } else { text });
         if !is_placeholder(&text) {
-            return Ok(text);
+            return Ok(as_typed(text));
         }
     }
     Ok(String::new())
+}
+
+/// Repairs UTF-8 that a spreadsheet has read as Windows-1252 and saved again: `MÃ¼ller` is `Müller`. No real name is such a byte sequence.
+fn as_typed(text: String) -> String {
+    if text.is_ascii() {
+        return text;
+    }
+    let (bytes, _, has_other_letters) = encoding_rs::WINDOWS_1252.encode(&text);
+    match std::str::from_utf8(&bytes) {
+        Ok(typed) if !has_other_letters => typed.to_owned(),
+        _ => text,
+    }
 }
 
 /// Returns the name in a caller id such as `"Anna" <101>`. Another text is unchanged.

@@ -122,7 +122,7 @@ pub fn people(bytes: &[u8], options: &SheetOptions) -> Result<PeopleSheet, BadSh
 /// Finds the header row.
 fn table<'c>(content: &'c Content<'_>, options: &SheetOptions) -> Result<Table<'c, PeopleHeader>, Problem> {
     let tests: [fn(&PeopleHeader) -> bool; 4] = [
-        |header| header.has_address() && header.meanings.len() > 1,
+        |header| header.has_address() && header.meanings.len() > 1 && !header.has_labelled_value(),
         // A title such as "Extension" is the header row only if no row has two known names.
         |header| header.has_address(),
         // The file is refused, but the administrator gets its columns to choose from.

@@ -8,7 +8,10 @@ use crate::succession::{SCIM, confirm, confirm_texts, is_name_of_person, named_b
 
 /// Returns the record after a merge. It has the id and the log-in of `moving`, and the account of `staying`.
 pub(crate) fn merged(moving: Person, staying: Person) -> Person {
-    let rank = |person: &Person| (is_name_of_person(&person.name), !person.is_missing, named_by(person));
+    // Between equal sources the longer name stays, because the other one often has an initial.
+    let rank = |person: &Person| {
+        (is_name_of_person(&person.name), !person.is_missing, named_by(person), person.name.len())
+    };
     let (named, other) =
         if rank(&moving) > rank(&staying) { (&moving, &staying) } else { (&staying, &moving) };
     // A source has one id for a person, and that of a hidden entry is from an earlier employment.

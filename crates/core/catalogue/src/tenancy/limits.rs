@@ -164,7 +164,7 @@ fn no_room(tenant: &Tenant, count: usize) -> BadChange {
     }
     BadChangeKind::PeopleLimit.because(
         format!("{name} would have {count} people, and its limit is {max_people}"),
-        "remove some people, or ask the operator to raise the limit",
+        "erase the people who have left, or ask the operator to raise the limit",
     )
 }
 

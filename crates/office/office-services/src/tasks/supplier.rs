@@ -180,7 +180,7 @@ async fn plan(
         }
         let lists = options.lists.clone();
         let mut plan = importer.supply(&accounts, options, new_id);
-        leave_out_excess(&tenancy, &mut plan);
+        leave_out_excess(&mut plan);
         let changed = plan.changes.iter().filter(|_| !lists.is_empty());
         let added: BTreeSet<_> = changed.flat_map(|(person, _)| catalogue::names(person)).collect();
         let shared = lists.iter().filter(|list| {
@@ -195,8 +195,8 @@ async fn plan(
 }
 
 /// Leaves out the people for whom their tenant has no room, so that a full tenant stops no other tenant.
-fn leave_out_excess(tenancy: &Tenancy, plan: &mut ImportPlan) {
-    let mut room = PeopleRoom::new(tenancy);
+fn leave_out_excess(plan: &mut ImportPlan) {
+    let mut room = PeopleRoom::new(&plan.after_moves);
     for changes in [&mut plan.erasures, &mut plan.marks, &mut plan.changes] {
         changes.retain(|(person, _)| {
             let Err(bad) = room.take(person) else { return true };
@@ -216,7 +216,7 @@ async fn store(link: &OfficeLink, tenancy: Tenancy, plan: ImportPlan) -> Result<
     {
         return Err(Status::unavailable("an earlier change of an extension is not finished"));
     }
-    link.api()?.check_room(&tenancy, plan.people())?;
+    link.api()?.check_room(&plan.after_moves, plan.people())?;
     let waiting = plan.marks.iter().filter(|(person, _)| person.waiting.is_some()).count();
     if waiting > 0 {
         tracing::warn!(

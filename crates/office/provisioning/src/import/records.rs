@@ -444,7 +444,7 @@ impl Recorder<'_> {
         let Some(before) = before else {
             if let Some(namesake) = row.namesake.as_ref().filter(|_| row.question.is_none()) {
                 return Some(format!(
-                    "{address} is a second person beside {} ({}); if both are one person, merge them, or mark the list as complete in the preview",
+                    "{address} is a second person beside {} ({}); merge entries that are one person; a mail address, an id or a complete list shows who is who",
                     person.name, namesake.address
                 ));
             }

@@ -415,7 +415,7 @@ fn add_decisions(rows: &mut [Row], options: &ImportOptions) -> Vec<String> {
         let Some(&place) = places.get(&name).filter(|places| places.len() == 1).and_then(BTreeSet::first)
         else {
             warnings.push(format!(
-                "the decision for {name} has no effect, because it names no row or several rows"
+                "the decision for {name} has no effect, because no row with a question has that address, or several have"
             ));
             continue;
         };

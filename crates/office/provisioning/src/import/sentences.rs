@@ -34,7 +34,8 @@ pub(super) fn question(row: &Row, name: &str, Question { person, event, holder }
             } else {
                 String::new()
             };
-            ("uncertain", format!("{listed} in {source} has {key} of {known}{state}{mail}."))
+            let moves = if row.has_other_number(person) { ", at another desk" } else { "" };
+            ("uncertain", format!("{listed} in {source} has {key} of {known}{state}{moves}{mail}."))
         }
         Event::NewName => ("new_name", format!("The desk of {known} has the name {name} in {source}.")),
         Event::NumberInUse => {

@@ -40,6 +40,20 @@ async fn in_a_new_cluster_a_customer_cannot_lift_what_the_operator_has_set() {
 }
 
 #[tokio::test]
+async fn people_who_move_need_no_room_below_the_limit() {
+    let (_manager, api) = Api::with_setup(setup()).await;
+    api.operate(Method::PATCH, OWN, json!({ "max_people": 1 })).await;
+
+    for extension in ["101", "102"] {
+        let file = format!("extension,name,department,person_id\n{extension},Anna Berg,Room {extension},7\n");
+        let import = api.http.post(api.url("/v1/people/import")).bearer_auth(TENANT).body(file);
+        let answer = import.header("content-type", "text/csv").send().await.unwrap();
+
+        assert_eq!(answer.status(), 200, "{}", answer.text().await.unwrap());
+    }
+}
+
+#[tokio::test]
 async fn only_the_operator_reads_a_suspended_tenant_and_all_tokens_work_again_after_it() {
     let (_manager, api) = Api::with_manager().await;
     let stored = new_token(&api, "administrator").await;

@@ -100,6 +100,12 @@ impl PeopleHeader {
         self.number_column().is_some() || self.holder.has_email()
     }
 
+    /// Returns whether only some names end with a colon, as in the filter of a report: `User:,admin,Department:,All`.
+    pub fn has_labelled_value(&self) -> bool {
+        let labels = self.columns.values().filter(|column| column.name.ends_with(':')).count();
+        (1..self.columns.len()).contains(&labels)
+    }
+
     /// Returns whether a row repeats the header row.
     pub fn is_repeated_by(&self, row: &Row) -> bool {
         row.cells.len() > 1

@@ -23,7 +23,7 @@ const MAX_ODD_CELLS: usize = 20;
 /// The characters of a reason, which may quote a cell.
 const MAX_REASON: usize = 400;
 /// The words with which spreadsheets and reports label a row of totals.
-const TOTALS: [&str; 14] = [
+const TOTALS: [&str; 16] = [
     "total",
     "totals",
     "subtotal",
@@ -34,7 +34,9 @@ const TOTALS: [&str; 14] = [
     "employees",
     "summe",
     "gesamt",
+    "gesamtanzahl",
     "gesamtergebnis",
+    "gesamtsumme",
     "ergebnis",
     "anzahl",
     "somme",
@@ -71,7 +73,7 @@ impl RowReader<'_> {
             self.remarks.devices.push(row.line.to_string());
             return None;
         }
-        if self.is_total(row) {
+        if self.is_total(row) || self.is_heading(row) {
             self.remarks.totals.push(row.line.to_string());
             return None;
         }
@@ -93,6 +95,14 @@ impl RowReader<'_> {
         }
         let name = self.header.holder.read(row, HolderField::Name).ok().flatten().unwrap_or_default();
         words.all(names_total) || !name.contains(char::is_alphabetic)
+    }
+
+    /// Returns whether a row has only a text in place of a number, as a heading or the footer of a report has.
+    fn is_heading(&self, row: &Row) -> bool {
+        let cell = self.header.first(ColumnMeaning::Extension).and_then(|at| row.cells.get(&at));
+        let is_text =
+            matches!(cell, Some(Ok(text)) if !text.contains(|one: char| one.is_numeric() || one == '@'));
+        is_text && self.header.expects_numbers && row.cells.len() == 1 && self.header.meanings.len() > 1
     }
 
     /// Reads first what identifies the person, so that the person of a refused row does not count as missing.
@@ -316,7 +326,7 @@ impl Remarks {
             ("further cells cannot be read and are left out, on these lines", self.further_odd_cells),
             ("these lines repeat the header row", self.heads),
             ("these lines are further devices of an extension, and are passed over", self.devices),
-            ("these lines are totals, and are passed over", self.totals),
+            ("these lines are totals or headings, and are passed over", self.totals),
             ("these lines share a business phone, so it is not used as their address", self.shared_phones),
             ("the extension on these lines is no number", self.odd_extensions),
             (

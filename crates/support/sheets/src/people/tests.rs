@@ -121,7 +121,7 @@ fn an_odd_cell_is_left_out_with_a_warning() {
         "line 3 is left out: `name` holds the spreadsheet's own error",
         "line 4 is left out: `email` holds \"eve\"",
         "line 6 is left out: `extension` is a number that the spreadsheet has shortened",
-        "these lines are totals, and are passed over: 5",
+        "these lines are totals or headings, and are passed over: 5",
     ];
     assert_eq!(addresses(sheet), ["", "104", "105", "", "108"]);
     assert_eq!(warnings.len(), expected.len(), "{warnings:?}");
@@ -372,6 +372,24 @@ fn a_telephone_column_that_is_chosen_as_extension_moves_no_person_to_a_public_nu
 
     assert_eq!(rows[0].fields.as_ref().unwrap().address, "sip:102@lab.test");
     assert_eq!([rows[0].is_extension, rows[1].is_extension], [true, false]);
+}
+
+#[test]
+fn the_filter_the_headings_and_the_totals_of_a_report_are_no_people() {
+    let report = "User:,admin,Department:,All\n\nExtension,Name,Department\nSales,,\n101,Anna,Sales\n1,,Gesamtanzahl\nConfidential,,\n";
+
+    assert_eq!(addresses(report), ["101"]);
+    assert_eq!(addresses("Extension:,Name:,Room\n101,Anna,7\n"), ["101"]);
+}
+
+#[test]
+fn utf_8_that_was_read_as_windows_1252_is_repaired() {
+    let people = fields("extension,name\n101,ZoÃ« Oâ€™Brien\n102,João Müller\n103,Łukasz\n");
+
+    assert_eq!(
+        Vec::from_iter(people.iter().map(PersonFields::name)),
+        ["Zoë O’Brien", "João Müller", "Łukasz"]
+    );
 }
 
 proptest! {

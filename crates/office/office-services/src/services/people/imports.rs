@@ -86,7 +86,7 @@ pub async fn import(
         return Err(refusal(bad));
     }
     ask_billing(link, source, &mut plan).await?;
-    match api.check_room(&tenancy, plan.people()) {
+    match api.check_room(&plan.after_moves, plan.people()) {
         // The choices that make room are made in the preview.
         Err(full) if request.is_preview => warnings.push(format!(
             "the import will be refused: {}; hide missing people, or pass rows over",

@@ -16,6 +16,8 @@ use crate::import::{ImportPlan, MIN_TRUNK_DIGITS, RowSource, extensions_in, limi
 const MAX_COMPARED_IDS: usize = 1_000;
 /// So many direct numbers of known people show that their first digits are the company's trunk number.
 const MIN_TRUNK_ROWS: usize = 2;
+/// What a spreadsheet removes from a cell that it takes for a number.
+const DROPPED_PREFIXES: [&str; 4] = ["0", "00", "000", "+"];
 
 impl Matcher<'_> {
     /// Corrects the rows, and gives each row its `guess`.
@@ -194,8 +196,8 @@ impl Matcher<'_> {
         for (place, row) in
             rows.iter().enumerate().filter(|(_, row)| guessed(row) != Some(row.address.as_str()))
         {
-            if let Some(person) = self.with_leading_zeros(row) {
-                meant.insert(person.address, (place, "spreadsheets drop leading zeros"));
+            if let Some(person) = self.with_dropped_prefix(row) {
+                meant.insert(person.address, (place, "spreadsheets drop leading zeros and plus signs"));
             } else if let Some(person) = self.with_direct_number(row) {
                 meant.insert(person.address, (place, "it is a direct number of that person"));
             }
@@ -252,12 +254,12 @@ impl Matcher<'_> {
         }
     }
 
-    fn with_leading_zeros(&self, row: &Row) -> Option<Person> {
+    fn with_dropped_prefix(&self, row: &Row) -> Option<Person> {
         if !is_extension(&row.address) {
             return None;
         }
-        let padded = format!("000{}", row.address);
-        let person = (0..3).rev().find_map(|start| self.holder(&padded[start..]))?;
+        let mut spellings = DROPPED_PREFIXES.iter().map(|prefix| format!("{prefix}{}", row.address));
+        let person = spellings.find_map(|address| self.holder(&address))?;
         let is_meant = match guessed(row) {
             Some(main) => main == person.address && self.catalogue.person(&row.address).is_none(),
             None => row.agrees_with(&person),

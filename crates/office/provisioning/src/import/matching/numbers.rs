@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use catalogue::BadChange;
 use catalogue::BadChangeKind::Conflict;
-use catalogue::succession::{UNNAMED, address_without_number, has_left, has_number, is_desk, is_name};
+use catalogue::succession::{
+    UNNAMED, address_without_number, has_left, has_number, is_desk, is_name, is_name_of_person, named_by,
+};
 use proto::v1::{Person, SourceKind};
 
 use super::Matcher;
@@ -125,11 +127,12 @@ impl Matcher<'_> {
         }
 
         let is_other = relation != Relation::Unknown;
+        let is_vacant = row.has_name() && !is_name_of_person(row.fields.name());
         if self.may_displace_unasked(row) {
             if self.is_replaced_by_billing(row, holder) {
                 return Handover::Takes(Fate::Erased);
             }
-            if is_other && is_gone && may_take {
+            if (is_other || is_vacant) && is_gone && may_take {
                 return Handover::Takes(Fate::Unseated);
             }
         }
@@ -265,8 +268,8 @@ impl Matcher<'_> {
 
 /// Returns whether a person without a number may be a second entry of the holder.
 fn may_be_double(row: &Row, mover: &Person, holder: &Person) -> bool {
-    let are_users_of_scim =
-        [mover, holder].into_iter().all(|person| catalogue::succession::scim_id(person).is_some());
+    // The provider has told these two apart, also if a successor has taken over the id since.
+    let are_of_provider = [mover, holder].into_iter().all(|person| named_by(person) == SourceKind::Provider);
     let has_fitting_name = row.has_part_of_name(holder) || !is_name(&holder.name);
-    !has_number(mover) && !are_users_of_scim && !row.has_other_id(holder) && has_fitting_name
+    !has_number(mover) && !are_of_provider && !row.has_other_id(holder) && has_fitting_name
 }

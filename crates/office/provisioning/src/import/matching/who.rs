@@ -142,12 +142,13 @@ impl Matcher<'_> {
     }
 
     /// Returns whether a row may have the only number of its namesake. A partial list may as well add a second person, unless one of the
-    /// two desks is `taken` by another name.
+    /// two desks is `taken` by another name, or the row has the zeros that an earlier file had lost.
     fn may_have_number(&self, row: &Row, person: &Person, taken: &BTreeSet<String>) -> bool {
         if !row.is_extension || row.is_scim() {
             return true;
         }
-        let changes_desk = taken.contains(&person.address) || taken.contains(&row.address);
+        let restores_zeros = row.address.trim_start_matches('0') == person.address;
+        let changes_desk = restores_zeros || taken.contains(&person.address) || taken.contains(&row.address);
         let is_chosen = row.answers.is_same || row.stored.is_some();
         domain_of(&person.address) == row.domain
             && (self.is_complete(row.kind) || changes_desk || is_chosen || !has_number(person))

@@ -130,3 +130,19 @@ fn a_newcomer_gets_the_extension_in_a_direct_number() {
 
     assert_eq!([&plan.rows[0].address, &plan.rows[1].address], ["130@lab.test", "+4312340@lab.test"]);
 }
+
+#[test]
+fn a_number_keeps_its_person_whichever_file_has_lost_the_prefix() {
+    let with_plus = import(&empty(), &["+49301234101,Anna"]);
+    let without_zeros = import(&empty(), &["1,Anna"]);
+
+    assert_eq!(actions(&preview(&with_plus, &["49301234101,Anna"])), ["same"]);
+    assert_eq!(preview(&without_zeros, &["001,Anna"]).rows[0].former_address, "1@lab.test");
+}
+
+#[test]
+fn an_apostrophe_or_a_space_in_a_name_needs_no_decision() {
+    let tenancy = import(&empty(), &["101,Zoe O'Brien", "102,Al McDonald"]);
+
+    assert_eq!(actions(&preview(&tenancy, &["101,Zoe OBrien", "102,Al Mc Donald"])), ["change", "change"]);
+}

@@ -283,3 +283,13 @@ fn an_account_does_not_show_a_deleted_user_again() {
 
     assert!(person(&supplied(&tenancy, &accounts), "104").is_missing);
 }
+
+#[test]
+fn the_desk_of_a_leaver_becomes_vacant_without_a_question() {
+    let active = import(&empty(), &["102,Ben Roth"]);
+    let blocked = PersonFields { is_blocked: Some(true), ..fields("102@lab.test") };
+    let left = stored(&active, of_fields(&active, [blocked]));
+
+    assert_eq!(actions(&preview(&active, &["102,Vacant"])), ["waits"]);
+    assert_eq!(actions(&preview(&left, &["102,Vacant"])), ["add"]);
+}
