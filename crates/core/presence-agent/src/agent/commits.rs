@@ -10,7 +10,7 @@ use super::{Agent, context, server};
 use crate::api::{ApiReply, Cause};
 use crate::context::pending::Waiting;
 use crate::context::{AgentOutput, TraceStep};
-use crate::features::{moved_phones, name_migration};
+use crate::features::name_migration;
 use crate::maintenance;
 use crate::mutants::{Mutant, broken};
 use crate::operations::writes;
@@ -224,16 +224,20 @@ impl Agent {
             Effect::ContactsChanged(user) => {
                 self.moved_phones.follow_returned(&mut context!(self, now), &user)
             }
-            Effect::PhoneMoved(phone) => moved_phones::publish(&mut self.outbox, *phone),
+            Effect::PhoneMoved(phone) => self.moved_phones.report(&mut self.outbox, *phone),
             Effect::CatalogueChanged(news) => self.share_catalogue(Some(news), now),
             effect => {
                 let cx = &mut context!(self, now);
                 self.notifier.handle_effect(cx, &effect);
                 self.jobs.handle_effect(cx, &effect);
                 self.vouches.handle_effect(cx, &effect);
-                if let Effect::PresentityChanged(key) = effect {
-                    self.maintenance.recent.add(key.clone());
-                    self.outbox.push(AgentOutput::Changed(key));
+                match effect {
+                    Effect::NotifyDue(id) => self.moved_phones.follow_subscription(cx, id),
+                    Effect::PresentityChanged(key) => {
+                        self.maintenance.recent.add(key.clone());
+                        self.outbox.push(AgentOutput::Changed(key));
+                    }
+                    _ => {}
                 }
             }
         }

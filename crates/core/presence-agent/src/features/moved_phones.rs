@@ -5,6 +5,9 @@
 //! replica keeps a move until no subscription is left on an old flow, and whichever leads proposes it. If a report is lost, the phone's
 //! refreshes do the same.
 //!
+//! A SUBSCRIBE that the phone has sent before its move may be stored after the move, as when it waits in a burst. So a move also applies to
+//! the subscriptions that are stored during the time of a transaction after it.
+//!
 //! An outage may last longer than a registration, and subscriptions last longer still. So each replica remembers the bindings that have
 //! ended, and reports the move when such a phone returns.
 
@@ -22,12 +25,15 @@ use sip::{FlowToken, Instant};
 use crate::context::pending::Waiting;
 use crate::context::{Context, Outbox};
 use crate::exchange::FeedUpdate;
-use crate::shard::{Shard, dispatcher_route, route_flow};
+use crate::shard::{Shard, SubscriptionId, dispatcher_route, route_flow};
 
 #[derive(Clone, Debug)]
 pub(crate) struct MovedPhones {
     /// The latest move of each phone, by user.
     moves: BTreeMap<PresentityKey, Vec<Move>>,
+    /// The moves of REGISTERs that a request of the phone may still follow.
+    recent: Cache<PresentityKey, Vec<v1::MovePhone>>,
+    recent_aged_at: Instant,
     /// The bindings that have ended, oldest first.
     former: Cache<PresentityKey, Vec<Binding>>,
     former_aged_at: Instant,
@@ -46,14 +52,22 @@ const MAX_MOVES: usize = 32;
 const MOVED_PER_SIGN: usize = 10_000;
 const USERS_PER_TICK: usize = 1_024;
 const PROPOSE_AGAIN: Duration = Duration::from_secs(1);
-/// The users with former bindings. Above: the lamps of the others follow their phones with their refreshes.
+/// A recent move is remembered for one or two such periods. A request is stored within Timer F, or not at all.
+const RECENT_PERIOD: Duration = Duration::from_secs(32);
+/// The users with former bindings, and those with recent moves. Above: the lamps of the others follow their phones with their refreshes.
 const MAX_FORMER: usize = 131_072;
 /// A former binding is remembered for one or two such periods. Most subscriptions last an hour at most.
 const FORMER_PERIOD: Duration = Duration::from_secs(3_600);
 
 impl Default for MovedPhones {
     fn default() -> MovedPhones {
-        MovedPhones { moves: BTreeMap::new(), former: Cache::new(MAX_FORMER), former_aged_at: Instant(0) }
+        MovedPhones {
+            moves: BTreeMap::new(),
+            recent: Cache::new(MAX_FORMER),
+            recent_aged_at: Instant(0),
+            former: Cache::new(MAX_FORMER),
+            former_aged_at: Instant(0),
+        }
     }
 }
 
@@ -90,8 +104,36 @@ impl MovedPhones {
         }
         for moved in moves {
             self.add(moved.clone());
-            publish(cx.outbox, moved);
+            self.report(cx.outbox, moved);
         }
+    }
+
+    /// Reports a move that this group has seen to the other groups.
+    pub fn report(&mut self, outbox: &mut Outbox, moved: v1::MovePhone) {
+        self.add_recent(moved.clone());
+        outbox.publish(|| FeedUpdate::MovedPhones(PresentityKey::restored(&moved.user), vec![moved]));
+    }
+
+    /// Repeats a recent move if a subscription has just been stored on a flow that its phone has left.
+    pub fn follow_subscription(&mut self, cx: &mut Context<'_>, id: SubscriptionId) {
+        if self.recent.is_empty() {
+            return;
+        }
+        let Some(dialog) = cx.shard.subscription(id).map(|subscription| &subscription.dialog) else { return };
+        let flow = dialog.route_set().next().and_then(route_flow);
+        let mut recent = self.recent.peek(dialog.watcher()).into_iter().flatten();
+        if let Some(moved) = recent.find(|moved| leaves(moved, flow)).cloned() {
+            self.add(moved);
+            cx.outbox.tick_now();
+        }
+    }
+
+    /// A phone that returns to a flow ends the move away from that flow.
+    fn add_recent(&mut self, moved: v1::MovePhone) {
+        let recent = self.recent.get_or_default(PresentityKey::restored(&moved.user));
+        recent.retain(|earlier| !leaves(earlier, route_flow(&moved.route)));
+        recent.insert(0, moved);
+        recent.truncate(MAX_MOVES);
     }
 
     /// A move that continues an earlier one replaces it.
@@ -107,10 +149,14 @@ impl MovedPhones {
         moves.truncate(MAX_MOVES);
     }
 
-    /// Adds the moves of a user who has subscriptions in this group.
+    /// Handles the moves that another group has seen.
     pub fn handle_report(&mut self, shard: &Shard, user: &PresentityKey, moves: Vec<v1::MovePhone>) {
-        if shard.subscriptions_of(user.as_str()).next().is_some() {
-            moves.into_iter().for_each(|moved| self.add(moved));
+        let has_subscriptions = shard.subscriptions_of(user.as_str()).next().is_some();
+        for moved in moves {
+            if has_subscriptions {
+                self.add(moved.clone());
+            }
+            self.add_recent(moved);
         }
     }
 
@@ -137,6 +183,10 @@ impl MovedPhones {
 
     pub fn tick(&mut self, cx: &mut Context<'_>, leads: bool) {
         let now = cx.now.monotonic;
+        if now - self.recent_aged_at >= RECENT_PERIOD {
+            self.recent.age();
+            self.recent_aged_at = now;
+        }
         if now - self.former_aged_at >= FORMER_PERIOD {
             self.former.age();
             self.former_aged_at = now;
@@ -167,9 +217,8 @@ impl Move {
     }
 }
 
-/// Reports a move that the log of this group has recorded.
-pub(crate) fn publish(outbox: &mut Outbox, moved: v1::MovePhone) {
-    outbox.publish(|| FeedUpdate::MovedPhones(PresentityKey::restored(&moved.user), vec![moved]));
+fn leaves(moved: &v1::MovePhone, flow: Option<FlowToken>) -> bool {
+    moved.old_routes.iter().any(|old| route_flow(old) == flow)
 }
 
 #[cfg(test)]
@@ -206,6 +255,25 @@ mod tests {
             assert_eq!(connections_at(&mut other, 100, None), [1, 9]);
             let leading = LeaderView { term: 1, silences: &[], withdrawn: &[] };
             assert_eq!(connections_at(&mut other, 200, Some(leading)), [expected, 9]);
+        }
+    }
+
+    #[test]
+    fn a_subscription_that_is_stored_after_the_move_of_its_phone_follows_too() {
+        for (connections, expected) in [(&[1, 2][..], 2), (&[1, 2, 1], 1)] {
+            let mut manager = Manager::start(config(false), None);
+            for connection in connections {
+                let path = over(*connection).replacen("Record-Route", "Path", 1);
+                assert_eq!(
+                    manager.request("REGISTER sip:lab.test", &format!("Call-ID: phone\r\n{path}"), ""),
+                    200
+                );
+            }
+
+            assert_eq!(manager.request("SUBSCRIBE sip:bob@lab.test", &over(1), ""), 200);
+
+            let leading = LeaderView { term: 1, silences: &[], withdrawn: &[] };
+            assert_eq!(connections_at(&mut manager, 200, Some(leading)), [expected]);
         }
     }
 
