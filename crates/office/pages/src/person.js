@@ -26,12 +26,20 @@ if (statusForm()) {
     eachMinute();
   }, 61_000 - Date.now() % 60_000 + Math.random() * 15_000);
   eachMinute();
-  // Each form loads the page again, which drops what was typed into the other forms.
-  const callForm = document.querySelector(".my-calls");
+  // Each form loads the page again, which would drop what was typed into the others. So these are saved first.
+  const savedForms = new WeakSet();
   const isEdited = (field) => field.hasAttribute("aria-invalid") || field.value !== field.defaultValue || field.checked !== field.defaultChecked;
-  main.addEventListener("submit", (event) => {
-    const others = [...all("input", callForm), statusForm().elements.note].filter((field) => field.form !== event.target);
-    if (others.some(isEdited) && !confirm(t("script-unsaved"))) event.preventDefault();
+  main.addEventListener("submit", async (event) => {
+    const fields = [...all(".my-calls input"), statusForm().elements.note];
+    const other = fields.find((field) => field.form !== event.target && !savedForms.has(field.form) && isEdited(field))?.form;
+    if (!other) return;
+    event.preventDefault();
+    const body = new URLSearchParams(new FormData(other));
+    const answer = await fetch(other.getAttribute("action"), { method: "POST", body, redirect: "manual" }).catch(() => undefined);
+    // Only a form that is saved redirects. Any other form is sent again, so that the page shows the reason.
+    if (answer?.type !== "opaqueredirect") return other.submit();
+    savedForms.add(other);
+    event.target.requestSubmit(event.submitter);
   });
   // A click on a status saves at once, so the button is only needed for a note or an end.
   main.addEventListener("input", ({ target }) => target.form?.classList.add("is-edited"));
@@ -123,7 +131,8 @@ all(".week-grid").forEach(prepareWeek);
 // Hours without a time zone get that of the browser.
 for (const zone of all(".mine input[name=time_zone]")) {
   zone.placeholder = new Intl.DateTimeFormat().resolvedOptions().timeZone;
-  zone.form.addEventListener("submit", () => {
-    if (all(".week-grid input:not([type=hidden]), [name='do_not_disturb.except']").some((field) => field.value)) zone.value ||= zone.placeholder;
+  zone.form.addEventListener("formdata", ({ formData }) => {
+    const hasHours = all(".week-grid input:not([type=hidden]), [name='do_not_disturb.except']").some((field) => field.value);
+    if (hasHours) formData.set("time_zone", zone.value || zone.placeholder);
   });
 }

@@ -234,7 +234,7 @@ impl ImportPlan {
     /// Says why the plan needs a confirmation.
     pub fn large_change(&self) -> String {
         format!(
-            "the import would hide or move {} of the people, and so more than a fifth within a day",
+            "the import would hide or move {} of the people, which with the other changes of the last day is more than a fifth",
             self.displaced
         )
     }

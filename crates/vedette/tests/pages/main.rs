@@ -167,9 +167,8 @@ fn a_person_approves_and_blocks_watchers_and_forwards_calls() {
     assert!(rules.contains("bob@vedette.test") && rules.contains("block"), "{rules}");
 
     site.browser.within("Forward calls").fill("combobox", "If busy", "201");
-    site.browser.evaluate("window.confirm = (question) => { window.question = question; return false; }; 0");
-    site.browser.click("button", "Chat only");
-    assert_eq!(site.browser.evaluate("question.includes('not saved')"), true);
+    // A click on a status also saves the forward.
+    site.browser.follow("button", "Chat only");
     site.browser.click("DisclosureTriangle", "Forward differently");
     site.browser.click("DisclosureTriangle", "Away");
     site.browser.evaluate("document.querySelector('[name=away-always]').focus()");

@@ -27,8 +27,6 @@ use crate::metrics::refused;
 
 /// The largest file, in bytes: 100,000 rows of 300 bytes.
 pub const MAX_IMPORT_BYTES: usize = 32 << 20;
-/// The beginning of the only warning that a preview cannot have.
-pub const COLUMNS_NOT_KEPT: &str = "the choice of columns is not kept for the next import";
 /// The time for the plan, for each further piece, and for the wait until the parser is free.
 const STEP_TIME: Duration = Duration::from_secs(60);
 

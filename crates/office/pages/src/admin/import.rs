@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use api::clients::throttle::RequestKind;
 use api::error::ApiError;
-use api::features::imports::{COLUMNS_NOT_KEPT, Import, MAX_IMPORT_BYTES};
+use api::features::imports::{Import, MAX_IMPORT_BYTES};
 use askama::Template;
 use axum::body::{Body, Bytes, to_bytes};
 use axum::http::{HeaderMap, StatusCode, header};
@@ -220,10 +220,8 @@ async fn begin(
 async fn finish(mut import: Import) -> Result<Form, ApiError> {
     import.finish().await?;
     let mut form = Form::noting(format!("The import is complete: {}.", import.counts(false).summary()));
-    // The preview has shown the other warnings.
-    if let Some(warning) = import.warnings.iter().find(|warning| warning.starts_with(COLUMNS_NOT_KEPT)) {
-        form.warning = sentence(warning);
-    }
+    // An answer has consequences that the preview, which was made before the answer, has not shown.
+    form.warning = import.warnings.iter().map(|warning| sentence(warning)).collect::<Vec<_>>().join(" ");
     Ok(form)
 }
 

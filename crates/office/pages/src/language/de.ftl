@@ -566,7 +566,6 @@ script-lost = Keine Verbindung. Dies ist der Stand von { $time }.
 script-outdated = Die Server antworten nicht. Die Seite ist möglicherweise veraltet.
 script-pbx-down = Es besteht keine Verbindung zur Telefonanlage. Anrufe können hier fehlen, und der Status kann falsch sein.
 script-retry = Keine Verbindung. Versuchen Sie es noch einmal.
-script-unsaved = Ihre Änderungen in einem anderen Teil dieser Seite sind nicht gespeichert. Ohne sie fortfahren?
 
 ## Refusals of forms, calls and lists
 

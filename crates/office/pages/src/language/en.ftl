@@ -593,7 +593,6 @@ script-lost = No connection. This is the state of { $time }.
 script-outdated = The presence servers do not answer. The page may be outdated.
 script-pbx-down = There is no connection to the phone system. Calls may be missing here, and statuses may be wrong.
 script-retry = No connection. Try again.
-script-unsaved = Your changes in another part of this page are not saved. Continue without them?
 
 ## Refusals of forms, calls and lists
 

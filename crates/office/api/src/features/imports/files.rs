@@ -9,7 +9,7 @@ use sheets::{BadSheet, PeopleSheet, SheetColumn, SheetOptions};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-use super::{COLUMNS_NOT_KEPT, Import, ImportApi, MAX_IMPORT_BYTES, STEP_TIME, busy, choices, too_large};
+use super::{Import, ImportApi, MAX_IMPORT_BYTES, STEP_TIME, busy, choices, too_large};
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::managers::writes::in_own_time;
@@ -80,7 +80,7 @@ impl ImportApi {
             && import.count(RowAction::Refused) == 0
             && let Err(error) = in_own_time(self.keep_columns(caller, tenant, items)).await
         {
-            import.warnings.push(format!("{COLUMNS_NOT_KEPT}: {error}"));
+            import.warnings.push(format!("the choice of columns is not kept for the next import: {error}"));
         }
         Ok(import)
     }

@@ -309,7 +309,11 @@ impl PreviewRow {
             return options;
         }
         let answer = if question.may_be_same { "No, two people" } else { "Yes, hand the number over" };
-        options.push(option("different", format!("{answer}: keep {holder} too"), self.is_different));
+        options.push(option(
+            "different",
+            format!("{answer}: keep {holder} too, without the history of a desk that changes hands"),
+            self.is_different,
+        ));
         if !spares_holder {
             options.push(option("replace", format!("{answer}: erase {holder}"), self.replaces));
         }
