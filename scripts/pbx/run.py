@@ -25,6 +25,7 @@ import links
 import office
 import outages
 import recipes
+import sharing
 import softphones
 import tutorial
 
@@ -137,6 +138,8 @@ SCENARIOS = {
     ),
     "ami-reads": single("AMI alone: extensions, do not disturb, mailboxes, parking", links.ami_reads, "asterisk", "baresip"),
     "ami-writes": single("AMI's way back: the PBX's own lamps, call and pick up", links.ami_writes, "asterisk", "baresip"),
+    "one-dnd": single("do not disturb is set and ended at each side", sharing.one_do_not_disturb, "asterisk", "baresip"),
+    "agents": single("two agents through a restart of the PBX and a kill of the leader", sharing.agents, "asterisk", "baresip"),
     "event-socket": single("the event socket alone: lists, lamps, call, pickup, failover", event_socket.reads_and_writes, "freeswitch"),
     "polled-mailbox": single("another program empties a mailbox while the leader changes", links.polled_mailbox, "asterisk", "baresip"),
     "speed": single("the time from the PBX to 100 lamps; what 1,000 watchers cost the PBX", links.speed, "asterisk"),

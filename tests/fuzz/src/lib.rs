@@ -309,6 +309,8 @@ fn ami_settings() -> control_link::AmiSessionSettings {
             writes_presence: true,
         }),
         dnd,
+        shares_dnd: true,
+        queues: Some(control_link::QueueSettings { pauses: true }),
         asked: Vec::new(),
         calls: None,
         max_names: 3,

@@ -16,6 +16,7 @@ use placement::{NodeId, PresentityKey, Slot};
 use presence::call::LiveCall;
 use presence::package::Package;
 use presence::position::Position;
+use presence::queue_agent::QueueAgent;
 use presence::repeat::IdempotencyKey;
 use presence::status::{AltContact, Status};
 use presence::time::Timestamp;
@@ -305,6 +306,7 @@ pub struct Glance {
     pub calls: Vec<LiveCall>,
     /// A call goes to another number at once.
     pub is_forwarded: bool,
+    pub agent: Option<QueueAgent>,
     /// A phone has registered through a dispatcher. No reader gets this value.
     pub has_phone: bool,
 }
@@ -319,6 +321,7 @@ impl Glance {
             until: None,
             calls: Vec::new(),
             is_forwarded: false,
+            agent: None,
             has_phone: false,
         }
     }

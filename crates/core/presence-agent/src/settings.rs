@@ -86,6 +86,8 @@ pub enum LampState {
     Forward,
     #[serde(alias = "unreachable")]
     Offline,
+    /// The user is paused in all queues.
+    QueuePause,
 }
 
 /// A mailbox that other users than its owner may watch. It need not be an account.

@@ -176,7 +176,7 @@ if (wall) {
 // Live statuses. The first event has everybody, so the page is right after each reconnection.
 function update(person) {
   for (const element of all(`[data-who="${CSS.escape(person.who)}"]`)) {
-    const [label, note, name, since] = [".label", ".note", "[data-title]", "[data-since]"].map((part) => element.querySelector(part));
+    const [label, note, name, since] = [".label", ".note", "[data-title]", "[data-since]:not(.agent *)"].map((part) => element.querySelector(part));
     const isNew = element.dataset.status !== person.status || label.textContent !== person.label;
     const hasOtherForward = (followed.get(person.who) ?? person).is_forwarded !== person.is_forwarded;
     if (isNew || hasOtherForward || note.textContent !== person.note) document.dispatchEvent(new Event("status"));
@@ -188,6 +188,13 @@ function update(person) {
     if (name && person.status !== "unknown") rename(element, name, person);
     if (since) { since.dataset.since = person.since; since.dataset.until = person.until ?? 0; showSince(since); }
     element.querySelector(".forwarded")?.toggleAttribute("hidden", !person.is_forwarded);
+    const agent = element.querySelector(".agent");
+    if (agent) {
+      agent.hidden = !person.agent;
+      agent.firstElementChild.textContent = person.agent ?? "";
+      agent.lastElementChild.dataset.since = person.agent_since ?? 0;
+      showSince(agent.lastElementChild);
+    }
     element.toggleAttribute("data-waits", !!person.waiting);
     element.toggleAttribute("data-rings", !!person.waiting?.some((call) => !call.is_parked));
     const called = person.name || person.who.split("@")[0];

@@ -32,7 +32,7 @@ use self::forwarding::{BadField, CallFields};
 use self::names::ColleagueNames;
 use self::next_call::NextCall;
 use self::own_calendar::CalendarFields;
-use self::sources::{Device, Past, chosen, devices, own_note, past, shows_phone};
+use self::sources::{Device, Past, chosen, devices, is_quiet_at_pbx, own_note, past, shows_phone};
 pub use self::status::{Choice, Duration, StatusChange, choices, durations};
 use self::status::{ENDS, seconds_to_end};
 use super::approval::{self, Approval};
@@ -92,6 +92,8 @@ struct PersonPage {
     problem: String,
     /// Why saved targets may not ring.
     doubts: Vec<Phrase>,
+    /// The page says where that do not disturb ends.
+    is_quiet_at_pbx: bool,
     /// The rules admit a colleague whom they do not name. A browser is no subscription, and so is not in `watching`.
     is_open_to_colleagues: bool,
     waiting: Vec<String>,
@@ -287,6 +289,7 @@ async fn page(
         problem,
         is_outweighed,
         doubts,
+        is_quiet_at_pbx: is_quiet_at_pbx(&sources.sources),
         is_open_to_colleagues,
         waiting,
         watching: watching.collect(),

@@ -36,6 +36,11 @@ pub struct Shown {
     pub until: u64,
     /// A call goes to another number at once.
     pub is_forwarded: bool,
+    /// The queues or the pause of an agent, in words.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub agent: String,
+    /// When that began, as `since`.
+    pub agent_since: u64,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub waiting: Vec<WaitingCall>,
 }
@@ -69,6 +74,10 @@ impl Shown {
         // Some sources report only a status.
         if status == Status::Ringing && tile.calls.is_empty() {
             shown.waiting.push(WaitingCall::default());
+        }
+        if let Some(agent) = &tile.agent {
+            shown.agent = agent_in_words(agent);
+            shown.agent_since = agent.since;
         }
         Shown { since: tile.since, until: tile.until, is_forwarded: tile.is_forwarded, ..shown }.named(tile)
     }
@@ -166,6 +175,17 @@ impl WaitingCall {
         };
         Some(WaitingCall { is_parked, caller: other_party(call).unwrap_or_default(), since: call.since })
     }
+}
+
+fn agent_in_words(agent: &v1::PresentAgent) -> String {
+    let words = if !agent.is_paused {
+        t("tile-agent").with("queues", agent.queues.join(", "))
+    } else if agent.reason.is_empty() {
+        t("tile-agent-paused")
+    } else {
+        t("tile-agent-paused-for").with("reason", agent.reason.clone())
+    };
+    words.to_string()
 }
 
 fn call_in_words(call: &v1::PresentCall) -> String {

@@ -199,8 +199,13 @@ impl CheckedPbx {
         self.control.is_some()
     }
 
-    pub fn writes_lamps(&self) -> bool {
-        self.control.as_ref().is_some_and(Control::writes_lamps)
+    /// Returns whether the statuses of users change anything at the PBX.
+    pub fn follows_statuses(&self) -> bool {
+        self.control.as_ref().is_some_and(Control::follows_statuses)
+    }
+
+    pub fn shares_do_not_disturb(&self) -> bool {
+        self.control.as_ref().is_some_and(Control::shares_do_not_disturb)
     }
 
     pub fn writes_do_not_disturb(&self) -> bool {

@@ -8,7 +8,7 @@ use connectors::ConnectorSecret;
 use connectors::guard::Guard;
 use control_link::{
     AmiSession, AmiSessionSettings, CallSettings, ControlSession, LampSettings, NameTemplate, Numbers,
-    SwitchSession, SwitchSettings, is_name,
+    QueueSettings, SwitchSession, SwitchSettings, is_name,
 };
 use placement::PresentityKey;
 use presence::status::Status;
@@ -48,10 +48,24 @@ pub struct AmiSettings {
     /// The device that means do not disturb.
     #[serde(default = "dnd")]
     pub dnd: String,
+    /// Do not disturb in Vedette sets and ends that of FreePBX.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub shares_dnd: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub queues: Option<AgentQueues>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lamps: Option<Lamps>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub calls: Option<Calls>,
+}
+
+/// The agents of queues are read.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct AgentQueues {
+    /// Do not disturb pauses the agent.
+    #[serde(default)]
+    pub dnd_pauses: bool,
 }
 
 /// A status in Vedette lights the lamps of the PBX.
@@ -161,9 +175,13 @@ impl Control {
         }
     }
 
-    pub fn writes_lamps(&self) -> bool {
+    pub fn shares_do_not_disturb(&self) -> bool {
+        matches!(&self.protocol, ControlProtocol::Ami(settings) if settings.shares_dnd)
+    }
+
+    pub fn follows_statuses(&self) -> bool {
         match &self.protocol {
-            ControlProtocol::Ami(settings) => settings.lamps.is_some(),
+            ControlProtocol::Ami(settings) => settings.follows_statuses(),
             ControlProtocol::EventSocket(settings) => !settings.lamps.is_empty(),
         }
     }
@@ -176,6 +194,20 @@ impl AmiSettings {
         asked: Vec<String>,
         limits: &PbxLimits,
     ) -> Result<AmiSessionSettings, BadPbx> {
+        if self.shares_dnd && !self.dnd.starts_with("Custom:") {
+            return Err(invalid(
+                "ami.dnd",
+                "is no device that `ami.shares_dnd` can set; write one such as Custom:DND{user}",
+            ));
+        }
+        let mut lamps = self.lamps.as_ref().map(lamps).transpose()?;
+        let device = template("ami.dnd", &self.dnd, "Custom:DND{user}")?;
+        if let Some(lamps) =
+            lamps.as_mut().filter(|lamps| self.shares_dnd && lamps.device.as_ref() == Some(&device))
+        {
+            // Otherwise both would write the device.
+            lamps.statuses.retain(|status| *status != Status::DoNotDisturb);
+        }
         Ok(AmiSessionSettings {
             domain: domain.to_owned(),
             account: account(("ami.user", "ami.password"), &self.user, &self.password)?,
@@ -185,9 +217,11 @@ impl AmiSettings {
                 .map(|context| name("ami.contexts", context))
                 .collect::<Result<_, _>>()?,
             mailbox_context: name("ami.mailbox_context", &self.mailbox_context)?,
-            dnd: template("ami.dnd", &self.dnd, "Custom:DND{user}")?,
+            dnd: device,
+            shares_dnd: self.shares_dnd,
+            queues: self.queues.as_ref().map(|queues| QueueSettings { pauses: queues.dnd_pauses }),
             asked,
-            lamps: self.lamps.as_ref().map(lamps).transpose()?,
+            lamps,
             calls: self.calls.as_ref().map(|calls| calls.checked(limits)).transpose()?,
             max_names: limits.subscriptions,
             max_message: limits.ami_message,

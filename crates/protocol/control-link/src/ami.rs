@@ -7,17 +7,22 @@
 //! | `extensions` | the states of extensions and mailboxes, as documents |
 //! | `parking` | the callers of parked calls |
 //! | `lamps` | the statuses of users, written to the lamps of the PBX |
+//! | `queues` | the agents of queues, and their pauses |
+//! | `do_not_disturb` | sets and ends that of FreePBX |
 //! | `listing` | the extensions with their names, for an import of people |
 
+mod do_not_disturb;
 mod extensions;
 mod lamps;
 mod listing;
 mod message;
 mod parking;
+mod queues;
 mod session;
 
 pub use lamps::LampSettings;
 pub use listing::{AmiListing, ListedExtensions};
+pub use queues::QueueSettings;
 pub use session::AmiSession;
 use sip::digest::ClientAccount;
 
@@ -35,6 +40,9 @@ pub struct AmiSessionSettings {
     pub mailbox_context: String,
     /// The device that is busy while an extension has do not disturb.
     pub dnd: NameTemplate,
+    /// Do not disturb in Vedette sets and ends that of FreePBX.
+    pub shares_dnd: bool,
+    pub queues: Option<QueueSettings>,
     /// Extensions that may have a hint with a pattern.
     pub asked: Vec<String>,
     pub lamps: Option<LampSettings>,
@@ -43,4 +51,15 @@ pub struct AmiSessionSettings {
     pub max_names: usize,
     /// The longest message of the PBX, in bytes.
     pub max_message: usize,
+}
+
+impl AmiSessionSettings {
+    /// Returns whether the statuses of users change anything at the PBX.
+    pub fn follows_statuses(&self) -> bool {
+        self.lamps.is_some() || self.shares_dnd || self.pauses_agents()
+    }
+
+    fn pauses_agents(&self) -> bool {
+        self.queues.is_some_and(|queues| queues.pauses)
+    }
 }

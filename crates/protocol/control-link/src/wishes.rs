@@ -16,6 +16,8 @@ pub struct Wish {
     pub names: Vec<String>,
     pub status: Status,
     pub note: Option<String>,
+    /// The user has chosen this status after the PBX reported do not disturb.
+    pub ends_do_not_disturb: bool,
 }
 
 #[derive(Debug)]
@@ -32,6 +34,7 @@ pub(crate) struct Wanted {
     user: String,
     pub status: Status,
     pub note: String,
+    pub ends_do_not_disturb: bool,
 }
 
 /// A limit of names was reached.
@@ -42,7 +45,7 @@ const MAX_NOTE: usize = 100;
 impl<Name: Clone + Ord> Wishes<Name> {
     /// Replaces the wish of a user. `names` are the valid ones among those of the wish.
     pub fn set(&mut self, wish: Wish, mut names: Vec<Name>, max_names: usize) -> Result<(), Full> {
-        let Wish { user, status, note, .. } = wish;
+        let Wish { user, status, note, ends_do_not_disturb, .. } = wish;
         for former in self.names_of.remove(&user).unwrap_or_default() {
             if let Some(wanted) = self.wanted.get_mut(&former).filter(|wanted| wanted.user == user) {
                 wanted.status = Status::Available;
@@ -61,7 +64,10 @@ impl<Name: Clone + Ord> Wishes<Name> {
                 result = Err(Full);
                 return false;
             }
-            self.wanted.insert(name.clone(), Wanted { user: user.clone(), status, note: note.clone() });
+            self.wanted.insert(
+                name.clone(),
+                Wanted { user: user.clone(), status, note: note.clone(), ends_do_not_disturb },
+            );
             self.due.insert(name.clone());
             true
         });

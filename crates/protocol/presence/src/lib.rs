@@ -12,6 +12,7 @@ pub mod package;
 pub mod policy;
 pub mod position;
 pub mod publication;
+pub mod queue_agent;
 pub mod registration;
 pub mod repeat;
 pub mod status;

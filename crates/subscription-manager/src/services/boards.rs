@@ -27,7 +27,7 @@ use crate::groups::api_link::ApiLink;
 use crate::routing::boards::{BoardLimit, BoardMarks};
 use crate::services::codec;
 use crate::services::views::{MAX_PLACES, ReaderViews, is_undecided, no_majority, state_name};
-use crate::wire::calls::present_call;
+use crate::wire::calls::{present_agent, present_call};
 
 /// The most people of a board with documents.
 const MAX_DOCUMENTS: usize = 32;
@@ -347,6 +347,7 @@ impl Place {
             && sent.notes == glance.notes
             && sent.until == glance.until.map_or(0, |at| at.0)
             && sent.is_forwarded == glance.is_forwarded
+            && sent.agent == glance.agent.as_ref().map(present_agent)
             && sent.calls == glance.calls.iter().map(present_call).collect::<Vec<_>>()
     }
 
@@ -380,6 +381,7 @@ impl Place {
             until: glance.until.map_or(0, |at| at.0),
             calls: glance.calls.iter().map(present_call).collect(),
             is_forwarded: glance.is_forwarded,
+            agent: glance.agent.as_ref().map(present_agent),
             ..tile
         }
     }

@@ -152,6 +152,7 @@ mod tests {
 
     fn state(position: &str) -> PresentityState {
         PresentityState {
+            agent: None,
             presentity: "sip:alice@vedette.test".into(),
             position: position.into(),
             basic: "open".into(),

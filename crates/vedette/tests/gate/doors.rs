@@ -72,7 +72,7 @@ pub const INTRUSION: &str = "intrusion";
 
 /// Each event package, with the things that a subscription shows.
 pub const PACKAGES: [(&str, &[Thing]); 7] = [
-    ("presence", &[Availability, Status, Note, Location]),
+    ("presence", &[Availability, Status, Agent, Note, Location]),
     ("dialog", &[Status, OtherParty, CallId]),
     ("message-summary", &[Mailbox]),
     ("as-feature-event", &[ForwardTarget]),
@@ -224,7 +224,7 @@ fn of_api(uri: &str) -> Vec<Door> {
     let as_pidf = http::Request::new("GET", &format!("/v1/presence/{uri}"), "").with("Accept: application/pidf+xml\r\n");
     let user = uri.split('@').next().unwrap_or_default();
     let mut doors = vec![
-        get("/v1/presence/{uri}", &[Availability, Status, Note]),
+        get("/v1/presence/{uri}", &[Availability, Status, Agent, Note]),
         get("/v1/presence/{uri}?consistent=true", &[Note]),
         door(&format!("GET /v1/presence/{uri} as PIDF"), "GET /v1/presence/{uri}", Way::Http(as_pidf), &[Note]),
         get("/v1/presence/{uri}/sources", &[Note, MeetingTitle]),
@@ -506,9 +506,9 @@ fn of_xcap(uri: &str) -> Vec<Door> {
 fn of_pages(uri: &str) -> Vec<Door> {
     let get = |route: &str, shows| api("GET", route, uri, "", shows);
     vec![
-        get("/wall?of={uri}", &[Status, Note]),
-        get("/wall/events?of={uri}", &[Status, Note]).by(Way::Stream),
-        get("/reception?of={uri}", &[Status, Note]),
+        get("/wall?of={uri}", &[Status, Agent, Note]),
+        get("/wall/events?of={uri}", &[Status, Agent, Note]).by(Way::Stream),
+        get("/reception?of={uri}", &[Status, Agent, Note]),
         get("/operator/person?of={uri}", &[Note, History, Watchers, ForwardTarget, Rules]),
         get("/operator/subscriptions?of={uri}", &[Watchers]),
         get("/operator/why?presentity={uri}&watcher=family@vedette.test", &[Note, Rules]),
@@ -560,10 +560,10 @@ fn of_pages_about_lists() -> Vec<Door> {
 fn of_states() -> Vec<Door> {
     let body = r#"{"of": ["{uri}"]}"#;
     let mut doors = vec![
-        api("POST", "/v1/states", OWNER, body, &[Status, Note, Name]),
-        api("POST", "/v1/states/events", OWNER, body, &[Status, Note]).by(Way::Stream),
+        api("POST", "/v1/states", OWNER, body, &[Status, Agent, Note, Name]),
+        api("POST", "/v1/states/events", OWNER, body, &[Status, Agent, Note]).by(Way::Stream),
         grpc(Call::GetStates, ALL, &[Note, ListMembers]),
-        grpc(Call::WatchStates, OWNERS_NUMBER, &[Status, Note]),
+        grpc(Call::WatchStates, OWNERS_NUMBER, &[Status, Agent, Note]),
     ];
     for (of, shows) in [
         (OWNERS_NUMBER, &[Status, Note][..]),
@@ -581,7 +581,7 @@ fn of_states() -> Vec<Door> {
 fn of_grpc(uri: &str) -> Vec<Door> {
     let explain = |watcher: &str, event| Call::Explain { watcher: watcher.into(), event };
     let mut doors = vec![
-        grpc(Call::Get, uri, &[Availability, Status, Note]),
+        grpc(Call::Get, uri, &[Availability, Status, Agent, Note]),
         grpc(Call::Watch, uri, &[Note]),
         grpc(Call::Sources, uri, &[Note]),
         grpc(Call::Watchers, uri, &[Watchers]),

@@ -9,6 +9,7 @@ use presence::compositor::View;
 use presence::format::feature_event::ForwardKind;
 use presence::package::{self, EventState};
 use presence::policy::Permissions;
+use presence::queue_agent::QueueAgent;
 use presence::status::Status;
 
 use crate::config::{AgentSettings, LampState};
@@ -63,6 +64,7 @@ impl LampStates {
             LampState::DoNotDisturb => shown.status == Status::DoNotDisturb,
             LampState::Forward => sees_forwards && is_forwarded(),
             LampState::Offline => shown.status == Status::Unreachable,
+            LampState::QueuePause => QueueAgent::of(&shown.document).is_some_and(|agent| agent.is_paused),
         })
     }
 }

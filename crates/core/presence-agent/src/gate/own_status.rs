@@ -12,6 +12,8 @@ use presence::position::Position;
 use presence::status::Status;
 
 use super::Gate;
+use crate::shard::Presentity;
+use crate::values::choices::{do_not_disturb_at_pbx, last_choice};
 use crate::values::jobs::is_pbx_source;
 
 /// What a user or a program has set in Vedette.
@@ -20,6 +22,8 @@ pub struct OwnStatus {
     /// `Available` if nothing is set.
     pub status: Status,
     pub note: Option<String>,
+    /// The user has chosen a status after the PBX reported do not disturb.
+    pub ends_do_not_disturb: bool,
     /// The main address, then the aliases.
     pub addresses: Vec<PresentityKey>,
 }
@@ -55,7 +59,14 @@ impl Gate<'_> {
         OwnStatus {
             status: composed.status,
             note: composed.notes.into_iter().next(),
+            ends_do_not_disturb: self.shard.presentity(key).is_some_and(has_later_choice),
             addresses: addresses.cloned().collect(),
         }
     }
+}
+
+fn has_later_choice(presentity: &Presentity) -> bool {
+    do_not_disturb_at_pbx(presentity)
+        .zip(last_choice(presentity))
+        .is_some_and(|(reported, choice)| reported < choice.at)
 }

@@ -7,6 +7,7 @@ use placement::PresentityKey;
 use presence::compositor::{Composed, SourceOrigin};
 use presence::document_summary::summarize;
 use presence::package;
+use presence::queue_agent::QueueAgent;
 use presence::status::Status;
 use presence::time::Timestamp;
 use prost::Message as _;
@@ -123,6 +124,7 @@ pub(crate) fn glance(
                     until,
                     calls,
                     is_forwarded,
+                    agent: QueueAgent::of(&shown.document),
                     has_phone: !state.bindings.is_empty(),
                     ..nothing
                 }

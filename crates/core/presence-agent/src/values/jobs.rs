@@ -154,6 +154,8 @@ pub struct Pbx {
     pub has_control_link: bool,
     /// The control link lights the PBX's own lamp for do not disturb that is set in Vedette.
     pub writes_do_not_disturb: bool,
+    /// The control link sets and ends do not disturb at the PBX, so its end at the PBX ends the user's choice too.
+    pub shares_do_not_disturb: bool,
 }
 
 impl Pbx {

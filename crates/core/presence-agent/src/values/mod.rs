@@ -1,5 +1,6 @@
 //! The values that all parts of the agent share: time, tickets, the log's entries, and what the leader knows about other managers.
 
+pub(crate) mod choices;
 pub(crate) mod disposition;
 pub(crate) mod jobs;
 pub(crate) mod next_hop;

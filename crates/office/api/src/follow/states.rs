@@ -210,7 +210,7 @@ impl States {
             SeenPerson::Awaited | SeenPerson::Unavailable => (Visibility::Unavailable, v1::Tile::default()),
             SeenPerson::Foreign | SeenPerson::Hidden => (Visibility::Hidden, v1::Tile::default()),
         };
-        let v1::Tile { status, notes, since, name, department, number, calls, .. } = tile;
+        let v1::Tile { status, notes, since, name, department, number, calls, agent, .. } = tile;
         let presentity = self.board.people[place].uri();
         v1::PersonState {
             presentity,
@@ -222,6 +222,7 @@ impl States {
             department,
             number,
             calls,
+            agent,
         }
     }
 }

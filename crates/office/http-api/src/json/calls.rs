@@ -1,5 +1,6 @@
 //! The calls and the call rules of a user. `call_rules` reads the rules, and derives their schema.
 
+use presence::queue_agent::QueueAgent;
 use proto::v1;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -50,6 +51,33 @@ text_enum! {
         Talking = "talking",
         Held = "held",
         Parked = "parked",
+    }
+}
+
+/// A user who is logged in to queues of the PBX.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct SeenAgent {
+    pub queues: Vec<String>,
+    /// No queue offers calls to the agent.
+    pub paused: bool,
+    /// Of the pause. Absent without one.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub reason: String,
+    /// When the pause began, or else the log-in, by the clock of the PBX. Absent if that is unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(format = DateTime)]
+    pub since: Option<String>,
+}
+
+impl From<v1::PresentAgent> for SeenAgent {
+    fn from(v1::PresentAgent { queues, is_paused, reason, since }: v1::PresentAgent) -> SeenAgent {
+        SeenAgent { queues, paused: is_paused, reason, since: (since > 0).then(|| date(since)) }
+    }
+}
+
+impl From<QueueAgent> for SeenAgent {
+    fn from(QueueAgent { queues, is_paused, reason, since }: QueueAgent) -> SeenAgent {
+        SeenAgent { queues, paused: is_paused, reason, since: since.map(|since| date(since.0)) }
     }
 }
 

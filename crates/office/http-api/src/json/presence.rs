@@ -1,11 +1,12 @@
 //! Presentities, their sources and their watchers.
 
+use presence::queue_agent::QueueAgent;
 use presence::time::Timestamp;
 use proto::v1;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{SeenCall, typed};
+use super::{SeenAgent, SeenCall, typed};
 
 /// `GET /v1/presence/{uri}`, and each event of `GET /v1/events`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -25,6 +26,9 @@ pub struct PresentityState {
     /// At most 8, those that ring first. Absent without a call.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub calls: Vec<SeenCall>,
+    /// Absent unless the user is logged in to a queue, and the reader may see the activities.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub agent: Option<SeenAgent>,
     pub counts: PresentityCounts,
     /// The composed document, application/pidf+xml.
     pub document: String,
@@ -249,6 +253,7 @@ impl From<v1::PresentityState> for PresentityState {
             activities: state.activities,
             status: state.status,
             calls: state.calls.into_iter().map(Into::into).collect(),
+            agent: QueueAgent::of(&state.document).map(Into::into),
             counts,
             document: String::from_utf8_lossy(&state.document).into_owned(),
         }

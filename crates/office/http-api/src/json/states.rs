@@ -4,7 +4,7 @@ use proto::v1;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use super::{SeenCall, date};
+use super::{SeenAgent, SeenCall, date};
 
 /// Whose states are wanted: the query of a GET, and the body of a POST.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, IntoParams, ToSchema)]
@@ -40,6 +40,9 @@ pub struct SeenState {
     /// At most 8, those that ring first. Absent without a call.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub calls: Vec<SeenCall>,
+    /// Absent unless the user is logged in to a queue, and the reader may see the activities.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub agent: Option<SeenAgent>,
     /// From the directory of people, like `department` and `number`.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub name: String,
@@ -69,9 +72,12 @@ impl From<v1::PersonState> for SeenState {
             v1::Visibility::Hidden => StateVisibility::Hidden,
             v1::Visibility::Unavailable => StateVisibility::Unavailable,
         };
-        let v1::PersonState { presentity, status, notes, since, name, department, number, calls, .. } = state;
+        let v1::PersonState {
+            presentity, status, notes, since, name, department, number, calls, agent, ..
+        } = state;
+        let agent = agent.map(Into::into);
         let calls = calls.into_iter().map(Into::into).collect();
         let since = (since > 0).then(|| date(since));
-        SeenState { presentity, visibility, status, notes, since, calls, name, department, number }
+        SeenState { presentity, visibility, status, notes, since, calls, agent, name, department, number }
     }
 }

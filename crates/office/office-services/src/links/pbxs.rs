@@ -30,6 +30,7 @@ use presence_agent::{Agent, driver};
 use proto::v1;
 use proto::v1::pbx_login_permit::Turn;
 use proto::v1::to_pbx_hub::Kind;
+use sip::PbxKind;
 use subscription_manager::office::{DriverInput, now};
 use tls::LogLimit;
 use tokio::sync::{Semaphore, mpsc, watch};
@@ -299,6 +300,7 @@ impl PbxLink {
             names: names_in(user.domain(), &own.addresses),
             status: own.status.name().to_owned(),
             note: own.note,
+            ends_do_not_disturb: own.ends_do_not_disturb,
         };
         control.room.reports = control.room.reports.saturating_sub(1);
         // The agent keeps to the room.
@@ -311,7 +313,7 @@ impl PbxLink {
         let LocatedPbx { checked, domains, .. } = &control.pbx;
         let mut inputs: Vec<_> =
             control.reported.apply(&update, domains).into_iter().map(driver::Input::Job).collect();
-        if update.needs_wishes && checked.writes_lamps() {
+        if update.needs_wishes && checked.follows_statuses() {
             // A connector that is set again gets all statuses again, and begins without room.
             let name = connector_name(&update.entry);
             inputs.push(driver::Input::Job(JobInput::SetConnector {
@@ -376,10 +378,11 @@ impl PbxLink {
         let pbx = Pbx {
             domain: domain.to_owned(),
             host: checked.host_in(domain),
-            kind: used.pbx.kind,
+            kind: used.pbx.kind.or(checked.settings.event_socket.as_ref().map(|_| PbxKind::FreeSwitch)),
             is_upstream: checked.settings.upstream,
             has_control_link: checked.has_control(),
             writes_do_not_disturb: checked.writes_do_not_disturb(),
+            shares_do_not_disturb: checked.shares_do_not_disturb(),
             remote,
             listed: checked.always_in(domain),
             max_subscriptions: limits.subscriptions,

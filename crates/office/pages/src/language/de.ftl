@@ -83,6 +83,7 @@ me-call-no-phone-forwarded = ist kein verbundenes Telefon bekannt, und unbeantwo
 ## My status: the status
 
 me-title = Mein Status
+me-quiet-at-pbx = „Nicht stören“ ist an der Telefonanlage eingestellt. Wenn „Verfügbar“ es nicht beendet, beenden Sie es dort: mit der Taste oder dem Code Ihres Telefons (*79 bei FreePBX und FusionPBX) oder auf der Seite der Telefonanlage.
 me-seen = Aktueller Status
 me-status = Status
 me-save = Speichern
@@ -527,6 +528,9 @@ refusal-colleague-fewer = nennen Sie weniger Personen, oder öffnen Sie „Kolle
 
 tile-forwarded = weitergeleitet
 tile-withheld = Nummer unterdrückt
+tile-agent = In Warteschlange { $queues }
+tile-agent-paused = Pause
+tile-agent-paused-for = Pause: { $reason }
 tile-held = Gehalten
 tile-free = Frei
 tile-other = Anderer Status

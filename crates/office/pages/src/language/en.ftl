@@ -76,6 +76,7 @@ me-call-no-phone-forwarded = no phone is known to be connected, and unanswered c
 ## My status: the status
 
 me-title = My status
+me-quiet-at-pbx = “Do not disturb” is set at the phone system. If “Available” does not end it, end it there: with the key or the code of your phone (*79 on FreePBX and FusionPBX), or on the page of the phone system.
 me-seen = Present status
 me-status = Status
 me-save = Save
@@ -554,6 +555,9 @@ refusal-colleague-fewer = name fewer people, or use the page of colleagues, whic
 
 tile-forwarded = forwarded
 tile-withheld = Number withheld
+tile-agent = In queue { $queues }
+tile-agent-paused = Paused
+tile-agent-paused-for = Paused: { $reason }
 tile-held = On hold
 tile-free = Free
 tile-other = Other status

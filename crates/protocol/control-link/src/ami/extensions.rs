@@ -10,11 +10,13 @@ use bytes::Bytes;
 use presence::format::dialog_info::{self, CallDialog, DialogState, Direction, RemoteParty};
 use presence::format::message_summary::MessageSummary;
 use presence::package;
+use presence::queue_agent::QueueAgent;
 use presence::status::Status;
 
 use super::AmiSessionSettings;
 use super::message::{AmiMessage, unescaped};
 use super::parking::{ParkedId, Parking};
+use super::queues::Queues;
 use crate::names::{NameTemplate, is_name, shortened};
 use crate::wishes::Full;
 
@@ -26,6 +28,7 @@ pub(crate) struct Extensions {
     /// New and old messages. An empty mailbox has no entry.
     mailboxes: BTreeMap<String, (u32, u32)>,
     pub parking: Parking,
+    pub queues: Queues,
     /// The names whose state may differ from the one in `shown`.
     changed: BTreeSet<String>,
     shown: BTreeMap<String, State>,
@@ -68,6 +71,7 @@ enum Phone {
 #[derive(Clone, Debug, Default, PartialEq)]
 struct State {
     status: Option<(Status, String)>,
+    agent: Option<QueueAgent>,
     /// The call that the status does not show.
     dialog: Option<Phone>,
     /// Of a parked call.
@@ -78,14 +82,22 @@ struct State {
 const MAX_DEVICES: usize = 32;
 const MAX_DEVICE_NAME: usize = 160;
 const MAX_MESSAGE: usize = 200;
-/// FreePBX writes BUSY.
+/// Vedette lights a device with this state, and FreePBX with [`BUSY`].
 pub(crate) const LIT: &str = "INUSE";
+pub(crate) const BUSY: &str = "BUSY";
+/// NOT_INUSE would show an unregistered phone as idle.
+pub(crate) const DARK: &str = "UNAVAILABLE";
 pub(crate) const OWN_SUBTYPE: &str = "Vedette";
 
 impl Extensions {
     pub fn handle_event(&mut self, event: &AmiMessage, settings: &AmiSessionSettings) -> Result<(), Full> {
         if let Some(slot) = self.parking.handle_event(event, settings) {
             self.change_slot(slot);
+        }
+        if settings.queues.is_some()
+            && let Some(name) = self.queues.handle_event(event, settings.max_names)?
+        {
+            self.note_change(&name);
         }
         let count = |key| event.get(key).parse::<u32>().ok();
         match event.get("Event") {
@@ -141,6 +153,13 @@ impl Extensions {
         }
     }
 
+    /// Does the same for the members of queues.
+    pub fn remove_unlisted_members(&mut self) {
+        for name in self.queues.remove_unlisted() {
+            self.note_change(&name);
+        }
+    }
+
     /// Returns the names whose hint, devices or mailbox have changed since the last call.
     pub fn take_changed(&mut self) -> BTreeSet<String> {
         std::mem::take(&mut self.changed)
@@ -156,9 +175,10 @@ impl Extensions {
         let state = State { mailbox: self.mailboxes.get(name).copied(), ..self.state(name, settings) };
         let (before, entity, mut documents) =
             (self.shown.remove(name).unwrap_or_default(), address.uri(), Vec::new());
-        if state.status != before.status {
-            let document = |(status, note): &(Status, String)| {
-                Status::document(Some(*status), &entity, Some(note), &[]).into()
+        if state.status != before.status || state.agent != before.agent {
+            let document = |(status, note): &(Status, String)| match &state.agent {
+                Some(agent) => agent.document(*status, &entity, note).into(),
+                None => Status::document(Some(*status), &entity, Some(note), &[]).into(),
             };
             documents.push((package::PRESENCE, state.status.as_ref().map_or_else(Bytes::new, document)));
         }
@@ -197,6 +217,16 @@ impl Extensions {
 
     pub fn device(&self, name: &str) -> Option<&Device> {
         self.devices.get(&name.to_ascii_lowercase())
+    }
+
+    /// Returns the state of a device; empty while it is unknown.
+    pub fn state_of(&self, device: &str) -> &str {
+        self.device(device).map_or("", |device| &device.state)
+    }
+
+    /// Returns whether the PBX itself reports do not disturb.
+    pub fn has_do_not_disturb(&self, name: &str, settings: &AmiSessionSettings) -> bool {
+        matches!(self.state(name, settings).status, Some((Status::DoNotDisturb, _)))
     }
 
     /// Returns whether any hint has this device of any extension.
@@ -256,6 +286,7 @@ impl Extensions {
                 [
                     hint.devices.clone(),
                     masked(name, settings),
+                    settings.shares_dnd.then(|| key_device(name).to_ascii_lowercase()).into_iter().collect(),
                     hint.provider.iter().map(|one| one.to_ascii_lowercase()).collect(),
                 ]
             };
@@ -330,26 +361,27 @@ impl Extensions {
             .and_then(|provider| Some((Status::from_asterisk(&provider.state)?, provider.message.clone())));
         let is_shared =
             settings.lamps.as_ref().is_some_and(|lamps| lamps.device.as_ref() == Some(&settings.dnd));
-        let has_dnd = self
-            .device(&settings.dnd.of(name))
-            .is_some_and(|dnd| dnd.state == "BUSY" || dnd.state == LIT && !is_shared);
+        let dnd = self.state_of(&settings.dnd.of(name));
+        let has_dnd = dnd == BUSY || dnd == LIT && !is_shared;
+        let agent = self.queues.agent(name);
+        // Without a state, the lamp that Vedette has lit would count as it arrives over SIP: as a call. And the end of do not disturb would
+        // look like the loss of the link.
+        let needs_state =
+            self.has_lit_lamp(name, settings) || agent.is_some() || settings.shares_dnd && !dnd.is_empty();
         let status = match (phone, chosen) {
             (_, Some((Status::DoNotDisturb, note))) => Some((Status::DoNotDisturb, note)),
             _ if has_dnd => Some((Status::DoNotDisturb, String::new())),
             (Phone::Ringing, _) => Some((Status::Ringing, String::new())),
             (Phone::Talking | Phone::Held | Phone::Parked, _) => Some((Status::OnThePhone, String::new())),
             (Phone::Idle, chosen) => chosen.or(Some((Status::Available, String::new()))),
-            // Without a state the lamp that Vedette has lit would count as it arrives over SIP: as a call.
-            (Phone::Unregistered, _) if self.has_lit_lamp(name, settings) => {
-                Some((Status::Unreachable, String::new()))
-            }
-            (Phone::Unregistered, _) => None,
+            (Phone::Unregistered, _) => needs_state.then(|| (Status::Unreachable, String::new())),
         };
         // A lamp follows the status. A dialog would hide the one from a subscription, which names the caller.
         let is_hidden = phone > Phone::Idle && matches!(status, Some((Status::DoNotDisturb, _)));
         let caller = hint.devices.iter().find_map(|device| self.parking.caller(device));
         State {
             status,
+            agent,
             dialog: (is_hidden || matches!(phone, Phone::Held | Phone::Parked)).then_some(phone),
             caller: caller.filter(|_| phone == Phone::Parked).cloned(),
             mailbox: None,
@@ -358,7 +390,7 @@ impl Extensions {
 
     fn has_lit_lamp(&self, name: &str, settings: &AmiSessionSettings) -> bool {
         let lamp = settings.lamps.as_ref().and_then(|lamps| lamps.device.as_ref());
-        lamp.and_then(|lamp| self.device(&lamp.of(name))).is_some_and(|device| device.state == LIT)
+        lamp.is_some_and(|lamp| self.state_of(&lamp.of(name)) == LIT)
     }
 
     fn phone(&self, name: &str, hint: &Hint, settings: &AmiSessionSettings) -> Phone {
@@ -417,6 +449,11 @@ impl Phone {
             remote,
         }
     }
+}
+
+/// Returns the device of FreePBX's key for do not disturb.
+pub(crate) fn key_device(name: &str) -> String {
+    format!("Custom:DEVDND{name}")
 }
 
 /// Returns the devices of an extension that are no phones, in lower case.

@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 
 use presence::status::Status;
 
-use super::extensions::{Extensions, LIT, OWN_SUBTYPE};
+use super::extensions::{DARK, Extensions, LIT, OWN_SUBTYPE};
 use super::message::Action;
 use crate::names::{NameTemplate, is_name};
-use crate::wishes::Wishes;
+use crate::wishes::Wanted;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct LampSettings {
@@ -22,30 +22,30 @@ pub struct LampSettings {
 
 #[derive(Debug, Default)]
 pub(crate) struct Lamps {
-    pub wishes: Wishes<String>,
     /// The value of each variable that the PBX has not reported back. It is not written again before the next list.
     written: BTreeMap<String, String>,
 }
 
-/// NOT_INUSE would show an unregistered phone as idle.
-const DARK: &str = "UNAVAILABLE";
 const PROVIDER: &str = "CustomPresence:";
 
 impl Lamps {
     /// Handles a complete list.
-    pub fn check_all(&mut self) {
+    pub fn forget(&mut self) {
         self.written.clear();
-        self.wishes.check_all();
     }
 
-    /// Returns the actions for the next name that is due; `None` if no name is due.
-    pub fn poll_actions(&mut self, extensions: &Extensions, settings: &LampSettings) -> Option<Vec<Action>> {
-        let name = self.wishes.take_due()?;
+    /// Returns the actions that make the lamps of a name follow a wish.
+    pub fn actions(
+        &mut self,
+        name: &str,
+        wanted: &Wanted,
+        extensions: &Extensions,
+        settings: &LampSettings,
+    ) -> Vec<Action> {
         let mut actions = Vec::new();
-        let Some(wanted) = self.wishes.get(&name) else { return Some(actions) };
-        let device = settings.device.as_ref().filter(|_| extensions.has(&name)).map(|device| {
-            let (device, is_lit) = (device.of(&name), settings.statuses.contains(&wanted.status));
-            let value = match extensions.device(&device).map_or("", |device| &device.state) {
+        let device = settings.device.as_ref().filter(|_| extensions.has(name)).map(|device| {
+            let (device, is_lit) = (device.of(name), settings.statuses.contains(&wanted.status));
+            let value = match extensions.state_of(&device) {
                 LIT if !is_lit => Some(DARK),
                 "" | "UNKNOWN" | "INVALID" | "NOT_INUSE" | DARK if is_lit => Some(LIT),
                 _ => None,
@@ -55,7 +55,7 @@ impl Lamps {
         let is_custom = |provider: &&str| {
             settings.writes_presence && provider.strip_prefix(PROVIDER).is_some_and(is_name)
         };
-        let provider = extensions.provider(&name).filter(is_custom).and_then(|provider| {
+        let provider = extensions.provider(name).filter(is_custom).and_then(|provider| {
             let (actual, state) = (extensions.device(provider)?, presence_state(wanted.status));
             // A comma separates the values of PRESENCE_STATE.
             let note = wanted.note.replace(',', ";");
@@ -77,7 +77,7 @@ impl Lamps {
                 }
             }
         }
-        Some(actions)
+        actions
     }
 }
 

@@ -230,6 +230,8 @@ mod tests {
             contexts: Vec::new(),
             mailbox_context: "default".into(),
             dnd: NameTemplate::parse("Custom:DND{user}").unwrap(),
+            shares_dnd: false,
+            queues: None,
             asked: Vec::new(),
             lamps: None,
             calls: None,

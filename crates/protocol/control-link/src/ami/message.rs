@@ -90,6 +90,10 @@ impl Action {
         self
     }
 
+    pub fn is(&self, name: &str) -> bool {
+        self.0.lines().next().and_then(|line| line.strip_prefix("Action: ")) == Some(name)
+    }
+
     pub fn finish(self, id: u64) -> String {
         self.with("ActionID", &id.to_string()).0 + "\r\n"
     }

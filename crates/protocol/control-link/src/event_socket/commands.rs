@@ -68,6 +68,11 @@ pub(super) fn events(settings: &SwitchSettings) -> String {
     )
 }
 
+/// Asks whether a channel exists. `id` is a name, as [`is_name`] checks it.
+pub(super) fn exists(id: &str) -> String {
+    format!("api uuid_exists {id}")
+}
+
 /// Asks for the phones of a user in all profiles.
 pub(super) fn contacts(account: &Account) -> String {
     format!("api sofia_contact */{account}")

@@ -65,8 +65,8 @@ impl SwitchLamps {
     /// Takes the next lamp that is due, and returns its command if the lamp needs one.
     pub fn take_command(&mut self, switch: &mut Switch, statuses: &[Status]) -> Option<String> {
         let address = self.wishes.take_due()?;
-        // The lamp of a real call is not replaced. The end of the call makes the lamp due again.
-        let account = switch.account(&address).filter(|_| !switch.has_calls(&address))?;
+        // The lamp of a real call or of the switch's own do not disturb is not replaced. Its end makes the lamp due again.
+        let account = switch.account(&address).filter(|_| !switch.is_lit_by_switch(&address))?;
         let is_lit = statuses.contains(&self.wishes.get(&address)?.status);
         if !is_lit && !self.written.contains_key(&address) {
             self.unswept.insert(address);

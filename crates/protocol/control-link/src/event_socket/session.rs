@@ -13,7 +13,7 @@ use super::SwitchSettings;
 use super::commands::{self, Account};
 use super::frames::{Frame, FrameKind, Framer, MAX_LIST};
 use super::lamps::SwitchLamps;
-use super::reports::{self, LegState, Report};
+use super::reports::{self, Leg, LegState, Report};
 use super::switch::{MAX_FULL_DOMAINS, Switch};
 use crate::calls::{CallKind, CallRates, CallRefusal};
 use crate::names::{address_of, shortened};
@@ -77,6 +77,8 @@ enum Purpose {
     Ping,
     /// The steps of a list, with the time at which the list began.
     Channels(Instant),
+    /// With the rows that are not confirmed yet; the question is about the last one.
+    Exists(Instant, Vec<Leg>),
     Parked(Instant),
     Profiles,
     /// With the commands for the other profiles, and the users of the earlier profiles.
@@ -299,13 +301,20 @@ impl SwitchSession {
             Purpose::Events if is_ok => self.send(Purpose::Channels(now), commands::CHANNELS, now),
             Purpose::Events => return Err(Loss::NoEvents(reason())),
             Purpose::Channels(asked_at) => {
-                if let Some(channels) = reports::channels(text) {
-                    connection.switch.set_channels(channels, asked_at);
+                let unknown = if let Some(channels) = reports::channels(text) {
+                    connection.switch.set_channels(channels, asked_at)
                 } else {
                     connection.switch.forget_ended(now);
                     connection.warning = Some(calls_not_listed(text));
+                    Vec::new()
+                };
+                self.confirm_channels(unknown, asked_at, now);
+            }
+            Purpose::Exists(asked_at, mut unknown) => {
+                if let Some(leg) = unknown.pop().filter(|_| text.trim() != "false") {
+                    connection.switch.add_listed(leg, asked_at);
                 }
-                self.send(Purpose::Parked(asked_at), commands::PARKED, now);
+                self.confirm_channels(unknown, asked_at, now);
             }
             // A switch need not have mod_valet_parking.
             Purpose::Parked(asked_at) => {
@@ -360,6 +369,14 @@ impl SwitchSession {
     }
 
     /// Asks the next profile, or ends the list.
+    /// Asks for one row at a time, and then goes on with the list.
+    fn confirm_channels(&mut self, unknown: Vec<Leg>, asked_at: Instant, now: Instant) {
+        match unknown.last().map(|leg| commands::exists(&leg.id)) {
+            Some(question) => self.send(Purpose::Exists(asked_at, unknown), &question, now),
+            None => self.send(Purpose::Parked(asked_at), commands::PARKED, now),
+        }
+    }
+
     fn ask_registrations(&mut self, mut questions: Vec<String>, listed: BTreeSet<Account>, now: Instant) {
         if let Some(command) = questions.pop() {
             return self.send(Purpose::Registrations(questions, listed), &command, now);
@@ -441,6 +458,7 @@ impl SwitchSession {
                 if let Some(name) = self.connection.switch.change(&account) {
                     name.is_on = is_on;
                 }
+                self.repeat_lamp(account, now);
             }
             Report::Probed(account) => self.repeat_lamp(account, now),
             Report::CallFailed(cause) => self.connection.warn(format!(

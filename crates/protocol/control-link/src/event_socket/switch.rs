@@ -107,8 +107,9 @@ impl Switch {
         self.names.values().filter(|name| name.is_registered).map(|name| &name.account)
     }
 
-    pub fn has_calls(&self, address: &PresentityKey) -> bool {
-        self.names.get(address).is_some_and(|name| !name.channels.is_empty())
+    /// Returns whether a call or a script has lit the lamp of a name.
+    pub fn is_lit_by_switch(&self, address: &PresentityKey) -> bool {
+        self.names.get(address).is_some_and(|name| name.is_on || !name.channels.is_empty())
     }
 
     pub fn max_entries(&self) -> usize {
@@ -185,13 +186,15 @@ impl Switch {
         }
     }
 
-    /// Takes the list of all channels.
-    pub fn set_channels(&mut self, listed: Vec<Leg>, asked_at: Instant) {
+    /// Takes the list of all channels. Returns the rows that no event has confirmed, for [`Self::add_listed`]: the database of a switch
+    /// keeps rows of channels that have ended.
+    pub fn set_channels(&mut self, listed: Vec<Leg>, asked_at: Instant) -> Vec<Leg> {
+        let mut unknown = Vec::new();
         let mut unlisted = self.settled(asked_at);
         for leg in listed {
             unlisted.remove(&leg.id);
             let Some(mut known) = self.channels.get(&leg.id).cloned() else {
-                self.put(Channel { leg, slot: None, is_own_call: false, settled_at: asked_at });
+                unknown.push(leg);
                 continue;
             };
             // A row says less than an event: neither whether a ringing channel was answered before, nor whether the caller is anonymous.
@@ -205,6 +208,16 @@ impl Switch {
         }
         for id in unlisted {
             self.remove(&id);
+        }
+        self.has_dropped |= unknown.len() > self.max_entries();
+        unknown.truncate(self.max_entries());
+        unknown
+    }
+
+    /// Adds the row of a channel that exists, unless an event has reported the channel meanwhile.
+    pub fn add_listed(&mut self, leg: Leg, asked_at: Instant) {
+        if !self.channels.contains_key(&leg.id) {
+            self.put(Channel { leg, slot: None, is_own_call: false, settled_at: asked_at });
         }
     }
 
@@ -288,6 +301,9 @@ impl Name {
         }
         let status = if dialogs.iter().any(is_ringing) {
             Some(Status::Ringing)
+        } else if self.is_on && !self.account.user().contains('+') {
+            // FusionPBX lights the user's own lamp for do not disturb. The keys of features, such as `flow+*30`, are no users.
+            Some(Status::DoNotDisturb)
         } else if !dialogs.is_empty() || self.is_on {
             Some(Status::OnThePhone)
         } else if self.is_registered {

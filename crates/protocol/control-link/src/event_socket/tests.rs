@@ -125,7 +125,23 @@ fn a_script_lights_the_key_of_a_user_until_the_next_call() {
     lamp["astate"] = "confirmed".into();
     pbx.event(&lamp);
 
-    assert_eq!(pbx.statuses(ANNA), [Some(Available), Some(OnThePhone), Some(Ringing), Some(Available)]);
+    assert_eq!(
+        pbx.statuses(ANNA),
+        [Some(Available), Some(Status::DoNotDisturb), Some(Ringing), Some(Available)]
+    );
+}
+
+#[test]
+fn a_row_of_a_channel_that_does_not_exist_lights_no_lamp() {
+    let mut pbx = Pbx::connected(settings());
+    pbx.list_channels(&[row("stale", ANNA, "ACTIVE")]);
+    pbx.answers.insert("api uuid_exists stale", "false".into());
+
+    pbx.connect();
+    pbx.pass(120);
+
+    assert!(!pbx.sent("api uuid_exists").is_empty());
+    assert!(!pbx.statuses(ANNA).contains(&Some(OnThePhone)));
 }
 
 #[test]

@@ -213,6 +213,19 @@ mod tests {
     }
 
     #[test]
+    fn a_user_is_not_the_other_party_of_an_own_call() {
+        let document = [dialog("a", "confirmed").replace("sip:bob@lab.test", ALICE)];
+
+        let shown = shown_in(
+            View::Colleague { sees_remote: true },
+            &contributions(&document, SourceOrigin::Pbx),
+            &[],
+        );
+
+        assert!(shown.contains("confirmed") && !shown.contains("<remote>"), "{shown}");
+    }
+
+    #[test]
     fn the_other_party_is_shown_only_where_the_operator_allows_it() {
         for (view, is_shown) in
             [(View::Colleague { sees_remote: true }, true), (COLLEAGUE, false), (View::Watcher, false)]

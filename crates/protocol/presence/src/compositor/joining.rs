@@ -137,7 +137,12 @@ impl<'a> CallReports<'a> {
         let mut live = Vec::new();
         for (source, info) in &self.0 {
             let way = Way::of(source);
-            for dialog in info.dialogs() {
+            for mut dialog in info.dialogs() {
+                // In a call that first rings the user's own phone, Asterisk names the user as the other party.
+                if way != Way::Observation && names_entity(&dialog, info) {
+                    dialog.remote.identity = None;
+                    dialog.remote.name = None;
+                }
                 // Of several reports about a dialog the newest counts, also if it says that the dialog has ended.
                 // The ids of two phones may be equal.
                 let call_id = dialog.identifiers.as_ref().map(|identifiers| identifiers.call_id.clone());
@@ -221,6 +226,14 @@ fn is_idle_by_link(statuses: &[Contribution<'_>]) -> bool {
 
 fn call_id<'d>(dialog: &'d CallDialog<'_>) -> Option<&'d str> {
     dialog.identifiers.as_ref().map(|identifiers| &*identifiers.call_id)
+}
+
+fn names_entity(dialog: &CallDialog<'_>, info: &DialogInfo<'_>) -> bool {
+    let Some(other) = dialog.remote.identity.as_deref().and_then(|uri| Uri::parse(uri.trim()).ok()) else {
+        return false;
+    };
+    let Some(entity) = info.entity() else { return false };
+    Uri::parse(&entity).is_ok_and(|own| own.user == other.user && own.host == other.host)
 }
 
 /// Returns the other party without its host, which differs between the ways.

@@ -127,6 +127,10 @@ impl<'a> DialogInfo<'a> {
         Ok(DialogInfo { markup })
     }
 
+    pub fn entity(&self) -> Option<Cow<'_, str>> {
+        self.markup.root().attribute("entity")
+    }
+
     pub fn dialogs(&self) -> impl Iterator<Item = CallDialog<'_>> {
         self.nodes().filter_map(dialog)
     }

@@ -21,6 +21,16 @@ impl Status {
         comment: Option<&str>,
         contacts: &[AltContact],
     ) -> Vec<u8> {
+        Status::page(status, entity, comment, contacts).finish(entity).to_vec()
+    }
+
+    /// Returns the content of [`Self::document`], to which the caller may add elements.
+    pub(crate) fn page(
+        status: Option<Status>,
+        entity: &str,
+        comment: Option<&str>,
+        contacts: &[AltContact],
+    ) -> Page {
         let mut page = Page::with_room();
         let note = match status {
             Some(status) => status.note(comment),
@@ -46,7 +56,7 @@ impl Status {
             Some(_) => {}
             None => note.iter().for_each(|note| note.write(&mut page, Namespace::Pidf)),
         }
-        page.finish(entity).to_vec()
+        page
     }
 
     /// Returns the document of the choice `Available` without a service. It cancels an earlier choice and does not make the

@@ -329,6 +329,7 @@ fn status(cluster: &ClusterStatus) -> String {
 
 fn alice() -> PresentityState {
     PresentityState {
+        agent: None,
         presentity: "sip:alice@vedette.test".into(),
         position: "812.3".into(),
         basic: "open".into(),

@@ -103,7 +103,8 @@ pub const SETTINGS: &[Setting] = rows! {
     "manager.voicemail_code": Text, default(r#""*97""#);
     /// Whether registered phones get the state of their mailbox without a SUBSCRIBE.
     "manager.voicemail_without_subscribe": Switch, default("false");
-    /// What lights lamps besides calls: "do-not-disturb", "forward", "offline". An entry without `domains` is for all other domains.
+    /// What lights lamps besides calls: "do-not-disturb", "forward", "offline", "queue-pause". An entry without `domains` is for all other
+    /// domains.
     "manager.lamps": List(&Table(LAMPS)), example(r#"[{ domains = ["acme.test"], show = ["do-not-disturb", "forward"] }]"#);
     /// Mailboxes that these users may watch besides the owner. `address` is a main address, or a name that is no account.
     "manager.mailboxes": List(&Table(MAILBOX)), personal(), example(r#"[{ address = "600@acme.test", users = ["101", "102"] }]"#);
@@ -160,7 +161,7 @@ const MEMBER: &[Setting] = rows! {
 
 const LAMPS: &[Setting] = rows! {
     "domains": List(&Text);
-    "show": List(&Word(&["do-not-disturb", "forward", "offline", "dnd", "donotdisturb", "do_not_disturb", "unreachable"]));
+    "show": List(&Word(&["do-not-disturb", "forward", "offline", "queue-pause", "dnd", "donotdisturb", "do_not_disturb", "unreachable"]));
 };
 
 const MAILBOX: &[Setting] = rows! {
@@ -194,8 +195,14 @@ const AMI: &[Setting] = rows! {
     "contexts": List(&Text);
     "mailbox_context": Text;
     "dnd": Text;
+    "shares_dnd": Switch;
+    "queues": Table(AMI_QUEUES);
     "lamps": Table(AMI_LAMPS);
     "calls": Table(AMI_CALLS);
+};
+
+const AMI_QUEUES: &[Setting] = rows! {
+    "dnd_pauses": Switch;
 };
 
 const AMI_LAMPS: &[Setting] = rows! {

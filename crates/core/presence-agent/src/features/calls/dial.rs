@@ -19,6 +19,7 @@ use crate::requests::dial::DialRequest;
 use crate::requests::feature_code::SOURCE;
 use crate::requests::responses::{self, Refusal};
 use crate::shard::Shard;
+use crate::values::choices::do_not_disturb_at_pbx;
 
 /// Returns the document of a dialled status.
 pub(crate) fn dialled(
@@ -33,11 +34,12 @@ pub(crate) fn dialled(
     }
 }
 
-/// Returns the document with which a person chooses "available", the default. It is empty and removes `source`, unless a meeting or
-/// a status chosen through another program must be overridden.
+/// Returns the document with which a person chooses "available", the default. It is empty and removes `source`, unless a meeting,
+/// a status chosen through another program, or do not disturb at the PBX must be overridden.
 pub(crate) fn without_choice(shard: &Shard, presentity: &PresentityKey, source: &str) -> Bytes {
-    let mut names = shard.presentity(presentity).into_iter().flat_map(|state| state.sources.keys());
-    if names.any(|name| name != source && SourceOrigin::of_source(name).ends_with_available()) {
+    let Some(state) = shard.presentity(presentity) else { return Bytes::new() };
+    let is_overridden = |name: &String| name != source && SourceOrigin::of_source(name).ends_with_available();
+    if state.sources.keys().any(is_overridden) || do_not_disturb_at_pbx(state).is_some() {
         return Status::lifted(&presentity.uri()).into();
     }
     Bytes::new()

@@ -23,6 +23,7 @@ use crate::jobs::{Job, Next};
 use crate::mutants::{Mutant, broken};
 use crate::shard::{Bound, Presentity};
 use crate::subscriber::Topic;
+use crate::values::choices::last_choice;
 use crate::values::jobs::{JobOutput, LIGHTS_LAMP, LoginReport};
 
 /// A subscription outlasts its last watcher by up to this time, so that a phone that subscribes anew finds the state.
@@ -88,7 +89,8 @@ impl Job for PbxSources {
             self.follow_registrations(key, &mut known, cx);
         }
         self.drop_outdated_mailboxes(key, &mut known, cx);
-        let correction = self.correction(key, &known, pbx.as_deref(), cx);
+        let correction =
+            self.ended_choice(key, &known, cx).or_else(|| self.correction(key, &known, pbx.as_deref(), cx));
 
         if correction.is_some() {
             known.proposed_until = now + COMMAND_TIME;
@@ -212,6 +214,35 @@ impl PbxSources {
                 state.document = Some(Bytes::new());
             }
         }
+    }
+
+    /// Returns the command that ends a chosen do not disturb which has ended at the PBX. It precedes the correction of the PBX's source, so
+    /// that the next leader still sees the difference.
+    fn ended_choice(
+        &self,
+        key: &PresentityKey,
+        known: &Known,
+        cx: &mut Context<'_>,
+    ) -> Option<v1::SetSource> {
+        self.pbxs.get(key.domain()).filter(|pbx| pbx.shares_do_not_disturb)?;
+        let user = cx.shard.presentity(key)?;
+        let choice = last_choice(user).filter(|choice| choice.status == Status::DoNotDisturb)?;
+        let aliases = known.aliases.iter().filter_map(|alias| Some((alias, self.names.get(alias)?)));
+        // Without a report the link is down, which ends nothing.
+        let mut reporting =
+            aliases.chain([(key, known)]).filter(|(_, known)| known.reported.contains_key(package::PRESENCE));
+        let has_ended = reporting.any(|(address, known)| {
+            let stored = user.sources.get(&ami_source(address, package::PRESENCE));
+            stored.is_some_and(|stored| is_do_not_disturb(&stored.document)) && !known.has_do_not_disturb()
+        });
+        let source = has_ended.then(|| choice.source.to_owned())?;
+        Some(v1::SetSource {
+            presentity: key.to_string(),
+            source,
+            document: Status::lifted(&key.uri()).into(),
+            repeat_key: new_idempotency_key(cx),
+            ..v1::SetSource::default()
+        })
     }
 
     /// Returns the next command that makes the sources of a user equal to the states at the PBX.
@@ -348,9 +379,7 @@ impl Known {
     }
 
     fn has_do_not_disturb(&self) -> bool {
-        self.reported
-            .get(package::PRESENCE)
-            .is_some_and(|presence| summarize(presence).status == Some(Status::DoNotDisturb))
+        self.reported.get(package::PRESENCE).is_some_and(|presence| is_do_not_disturb(presence))
     }
 
     /// Reads all watchers of the user, at most once in [`LINGER`].
@@ -377,6 +406,10 @@ fn has_call_rules(presentity: &Presentity) -> bool {
 fn gets_voicemail(user: &PresentityKey, cx: &Context<'_>) -> bool {
     cx.config.settings.voicemail_without_subscribe
         && cx.shard.presentity(user).is_some_and(Presentity::is_reachable)
+}
+
+fn is_do_not_disturb(presence: &[u8]) -> bool {
+    summarize(presence).status == Some(Status::DoNotDisturb)
 }
 
 fn has_own_sources(presentity: &Presentity) -> bool {

@@ -14,9 +14,10 @@ use proto::v1::to_pbx_hub::Kind;
 /// The reason that marks an accepted log-in as that of an earlier leader.
 pub const EARLIER: &str = "earlier";
 
-pub fn wish(v1::PbxLampWish { user, names, status, note, .. }: v1::PbxLampWish) -> Option<Wish> {
+pub fn wish(message: v1::PbxLampWish) -> Option<Wish> {
+    let v1::PbxLampWish { user, names, status, note, ends_do_not_disturb, .. } = message;
     let domain = PresentityKey::restored(&user).domain().to_owned();
-    Some(Wish { user, domain, names, status: Status::parse(&status)?, note })
+    Some(Wish { user, domain, names, status: Status::parse(&status)?, note, ends_do_not_disturb })
 }
 
 pub fn login_report(domain: &str, report: &LoginReport) -> Kind {

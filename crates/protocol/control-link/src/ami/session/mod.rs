@@ -8,11 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use md5::{Digest, Md5};
+use presence::status::Status;
 use sip::Instant;
 use sip::control::OWN_CALL;
 use sip::digest::ClientAccount;
 
 use super::AmiSessionSettings;
+use super::do_not_disturb::DoNotDisturb;
 use super::extensions::Extensions;
 use super::lamps::Lamps;
 use super::message::{Action, AmiFramer, AmiMessage};
@@ -23,12 +25,14 @@ use crate::session::{
     ANSWER_TIME, ActionId, ControlSession, Loss, MAX_REASON, PING_EVERY, PbxHosts, SessionOutput,
     too_many_names,
 };
-use crate::wishes::Wish;
+use crate::wishes::{Wish, Wishes};
 
 pub struct AmiSession {
     settings: Arc<AmiSessionSettings>,
     connection: Option<Connection>,
+    wishes: Wishes<String>,
     lamps: Lamps,
+    do_not_disturb: DoNotDisturb,
     rates: CallRates,
     last_action: u64,
     outputs: VecDeque<SessionOutput>,
@@ -69,10 +73,11 @@ enum Purpose {
     Login,
     /// `ListCommands`, which names the actions that the user may send.
     Rights,
-    /// `Ping` and `ExtensionState`, whose answers are not needed.
+    /// An action whose answer is not needed, such as `Ping`, or `DBDel`, whose key may be gone.
     Ask,
     Hints,
     Mailboxes,
+    Queues,
     Providers,
     /// The last action of a list.
     Devices,
@@ -195,11 +200,11 @@ impl ControlSession for AmiSession {
     }
 
     fn set_wish(&mut self, wish: Wish) {
-        if self.settings.lamps.is_none() || wish.domain != self.settings.domain {
+        if !self.settings.follows_statuses() || wish.domain != self.settings.domain {
             return;
         }
         let names = wish.names.iter().filter(|name| is_name(name)).cloned().collect();
-        if self.lamps.wishes.set(wish, names, self.settings.max_names).is_err() {
+        if self.wishes.set(wish, names, self.settings.max_names).is_err() {
             self.outputs.push_back(SessionOutput::TooManyNames);
         }
     }
@@ -208,16 +213,16 @@ impl ControlSession for AmiSession {
     fn has_lamps_due(&self) -> bool {
         let has_room =
             |connection: &Connection| connection.list_at.is_some() && connection.open.len() < MAX_OPEN;
-        self.lamps.wishes.is_due() && self.connection.as_ref().is_some_and(has_room)
+        self.wishes.is_due() && self.connection.as_ref().is_some_and(has_room)
     }
 
     fn write_lamps(&mut self, now: Instant) {
         while self.has_lamps_due()
-            && let (Some(connection), Some(settings)) = (&self.connection, &self.settings.lamps)
-            && let Some(actions) = self.lamps.poll_actions(&connection.extensions, settings)
+            && let Some(name) = self.wishes.take_due()
         {
-            for action in actions {
-                self.send(Purpose::Lamp, action, now);
+            for action in self.actions_for(&name) {
+                let purpose = if action.is("Setvar") { Purpose::Lamp } else { Purpose::Ask };
+                self.send(purpose, action, now);
             }
         }
     }
@@ -256,12 +261,36 @@ impl AmiSession {
     pub fn new(settings: Arc<AmiSessionSettings>) -> AmiSession {
         AmiSession {
             connection: None,
+            wishes: Wishes::default(),
             lamps: Lamps::default(),
+            do_not_disturb: DoNotDisturb::default(),
             rates: CallRates::new(settings.calls.as_ref()),
             last_action: 0,
             outputs: VecDeque::new(),
             settings,
         }
+    }
+
+    /// Returns the actions that make the PBX follow the status of a user.
+    fn actions_for(&mut self, name: &String) -> Vec<Action> {
+        let mut actions = Vec::new();
+        let (Some(connection), Some(wanted)) = (&mut self.connection, self.wishes.get(name)) else {
+            return actions;
+        };
+        let extensions = &mut connection.extensions;
+        if let Some(lamps) = &self.settings.lamps {
+            actions.extend(self.lamps.actions(name, wanted, extensions, lamps));
+        }
+        // Without the right to the database the lamps would go dark, and the PBX would still refuse the calls.
+        if self.settings.shares_dnd && connection.missing_rights.is_none() {
+            actions.extend(self.do_not_disturb.actions(name, wanted, extensions, &self.settings.dnd));
+        }
+        if self.settings.pauses_agents() {
+            let is_on =
+                wanted.status == Status::DoNotDisturb || extensions.has_do_not_disturb(name, &self.settings);
+            actions.extend(extensions.queues.pause_actions(name, is_on));
+        }
+        actions
     }
 
     fn handle_message(&mut self, message: &AmiMessage, now: Instant) -> Result<(), Loss> {
@@ -301,10 +330,11 @@ impl AmiSession {
         match (purpose, refusal) {
             (Purpose::Challenge | Purpose::Login, Some(reason)) => return Err(Loss::WrongAccount(reason)),
             (Purpose::Challenge, None) => {
-                let login = login(&self.settings.account, message).with("Events", "call");
+                let events = if self.settings.queues.is_some() { "call,agent" } else { "call" };
+                let login = login(&self.settings.account, message).with("Events", events);
                 connection.waiting.push_back((Purpose::Login, login));
             }
-            (Purpose::Login, None) if self.settings.lamps.is_some() || self.settings.calls.is_some() => {
+            (Purpose::Login, None) if self.settings.follows_statuses() || self.settings.calls.is_some() => {
                 connection.waiting.push_back((Purpose::Rights, Action::new("ListCommands")));
             }
             (Purpose::Login, None) => connection.begin_list(&self.settings),
@@ -315,6 +345,12 @@ impl AmiSession {
             (Purpose::Hints, Some(reason)) => return Err(Loss::NoList(reason)),
             (Purpose::Hints, None) => connection.extensions.remove_unlisted(&self.settings),
             (Purpose::Mailboxes, None) => connection.mailbox_lists += 1,
+            (Purpose::Queues, None) => connection.extensions.remove_unlisted_members(),
+            (Purpose::Queues, Some(reason)) => {
+                connection.warning = Some(format!(
+                    "the PBX refuses QueueStatus ({reason}); unless it is still starting, load app_queue"
+                ));
+            }
             (Purpose::Devices, refusal) => {
                 let remedy = "unless it is still starting, load res_manager_devicestate, or do not disturb looks like a call";
                 let refusal =
@@ -338,7 +374,9 @@ impl AmiSession {
                 }
                 self.show_changes();
                 self.outputs.push_back(SessionOutput::Listed { extensions, warning });
-                self.lamps.check_all();
+                self.lamps.forget();
+                self.do_not_disturb.forget();
+                self.wishes.check_all();
             }
             (Purpose::Presentation(call), _) => {
                 connection.extensions.set_presentation(call, message.get("Value"), &self.settings.domain);
@@ -386,7 +424,7 @@ impl AmiSession {
                 };
                 self.outputs.extend(documents.into_iter().map(state));
             }
-            self.lamps.wishes.check(name);
+            self.wishes.check(name);
         }
     }
 
@@ -489,6 +527,9 @@ impl Connection {
             self.is_full = false;
             self.waiting.push_back((Purpose::Mailboxes, Action::new("VoicemailUsersList")));
         }
+        if settings.queues.is_some() {
+            self.waiting.push_back((Purpose::Queues, Action::new("QueueStatus")));
+        }
         self.waiting.push_back((Purpose::Providers, Action::new("PresenceStateList")));
         self.waiting.push_back((Purpose::Devices, Action::new("DeviceStateList")));
     }
@@ -506,13 +547,15 @@ fn missing_rights(settings: &AmiSessionSettings, commands: &AmiMessage) -> Optio
     if commands.get("Ping").is_empty() {
         return None;
     }
-    let mut rights = Vec::new();
-    if settings.lamps.is_some() && commands.get("Setvar").is_empty() {
-        rights.push("`call` (for lamps)");
-    }
-    if settings.calls.is_some() && commands.get("Originate").is_empty() {
-        rights.push("`originate` (for calls)");
-    }
+    let needs = [
+        (settings.lamps.is_some() || settings.shares_dnd, "Setvar", "`call` (for lamps)"),
+        (settings.calls.is_some(), "Originate", "`originate` (for calls)"),
+        (settings.shares_dnd, "DBPut", "`system` (for do not disturb)"),
+        (settings.pauses_agents(), "QueuePause", "`agent` (for pauses)"),
+    ];
+    let missing =
+        needs.into_iter().filter(|(is_needed, action, _)| *is_needed && commands.get(action).is_empty());
+    let rights: Vec<_> = missing.map(|(.., right)| right).collect();
     if rights.is_empty() {
         return None;
     }

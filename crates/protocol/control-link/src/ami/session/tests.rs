@@ -1,3 +1,5 @@
+mod sharing;
+
 use presence::document_summary::summarize;
 use presence::package;
 use presence::status::Status;
@@ -343,6 +345,7 @@ fn the_lamp_of_a_number_that_the_user_has_lost_goes_dark() {
         domain: "lab.test".into(),
         names: vec!["alice".into()],
         status: Status::DoNotDisturb,
+        ends_do_not_disturb: false,
         note: None,
     });
     pbx.run();
@@ -608,6 +611,7 @@ impl Pbx {
             domain: "lab.test".into(),
             names,
             status,
+            ends_do_not_disturb: false,
             note: Some(note.into()),
         });
         self.run();
@@ -683,7 +687,9 @@ impl Pbx {
             return self.write(&format!("Response: Error\nActionID: {id}\nMessage: Permission denied"));
         }
         if name == "ListCommands" {
-            let allowed = ["Ping", "Setvar", "Originate"].into_iter().filter(|name| *name != self.refuses);
+            let allowed = ["Ping", "Setvar", "Originate", "DBPut", "QueuePause"]
+                .into_iter()
+                .filter(|name| *name != self.refuses);
             let lines =
                 Vec::from_iter(allowed.map(|name| format!("{name}: {}", "words ".repeat(50)))).join("\n");
             return self.write(&format!("Response: Success\nActionID: {id}\n{lines}"));
@@ -705,6 +711,7 @@ impl Pbx {
                 .filter(|(name, _)| name.contains("Presence"))
                 .map(|(name, state)| device(name, state))
                 .collect(),
+            "QueueStatus" => Vec::new(),
             "VoicemailUsersList" => {
                 vec!["Event: VoicemailUserEntry\nVMContext: default\nVoiceMailbox: 101\nNewMessageCount: 2\nOldMessageCount: 1".into()]
             }
@@ -766,6 +773,8 @@ fn settings() -> AmiSessionSettings {
         contexts: Vec::new(),
         mailbox_context: "default".into(),
         dnd: NameTemplate::parse("Custom:DND{user}").unwrap(),
+        shares_dnd: false,
+        queues: None,
         asked: Vec::new(),
         lamps: None,
         calls: None,

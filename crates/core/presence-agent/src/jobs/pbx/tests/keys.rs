@@ -105,6 +105,24 @@ fn a_board_counts_as_a_watcher_also_for_the_next_leader_until_it_stops_reading()
     assert_eq!((office.subscribed().len(), office.sources(DESK)), (0, 0));
 }
 
+#[test]
+fn the_end_of_do_not_disturb_at_the_pbx_ends_the_choice_only_if_the_link_shares_it() {
+    for shares_do_not_disturb in [true, false] {
+        let entry = Pbx { remote: None, has_control_link: true, ..pbx() };
+        let mut office = beside(Pbx { shares_do_not_disturb, ..entry });
+        let presence = office.watch(BOB, DESK, "presence");
+        report(&mut office, Status::Available);
+        choose(&mut office, 1, Status::DoNotDisturb);
+        report(&mut office, Status::Ringing);
+        report(&mut office, Status::DoNotDisturb);
+        assert!(office.shown(&presence).contains("Do not disturb"));
+
+        report(&mut office, Status::Available);
+
+        assert_eq!(office.shown(&presence).contains("Do not disturb"), !shares_do_not_disturb);
+    }
+}
+
 fn choose(office: &mut Office, ticket: u64, status: Status) {
     let state = Some(SourceState { status: Some(status), ..SourceState::default() });
     let change = SetSource {

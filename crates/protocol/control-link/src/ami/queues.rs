@@ -1,0 +1,141 @@
+//! The members of the queues of `app_queue`, by their extensions, and the pauses that do not disturb causes.
+
+use std::collections::BTreeMap;
+
+use presence::queue_agent::QueueAgent;
+use presence::time::Timestamp;
+
+use super::message::{Action, AmiMessage, unescaped};
+use crate::names::{is_name, shortened};
+use crate::session::MAX_REASON;
+use crate::wishes::Full;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct QueueSettings {
+    /// Do not disturb pauses the agent.
+    pub pauses: bool,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Queues {
+    /// By extension, queue and interface.
+    members: BTreeMap<(String, String, String), Member>,
+}
+
+#[derive(Debug, Default)]
+struct Member {
+    is_paused: bool,
+    reason: String,
+    paused_at: Option<Timestamp>,
+    logged_in_at: Option<Timestamp>,
+    /// An event has named the member since the last list.
+    is_listed: bool,
+    /// The pause that was last asked for. An agent who ends the pause at the PBX is not paused again by the same do not disturb.
+    asked: Option<bool>,
+}
+
+/// The PBX keeps the reason, so each hub knows which pauses Vedette has set.
+const OWN_REASON: &str = "Do not disturb (Vedette)";
+const MAX_INTERFACE: usize = 160;
+/// The members of all queues, as a multiple of the most extensions.
+const MEMBERS_PER_NAME: usize = 4;
+
+impl Queues {
+    /// Returns the extension that the event concerns.
+    pub fn handle_event(&mut self, event: &AmiMessage, max_names: usize) -> Result<Option<String>, Full> {
+        let interface = match event.get("Event") {
+            "QueueMember" => event.get("Location"),
+            "QueueMemberAdded" | "QueueMemberStatus" | "QueueMemberPause" | "QueueMemberRemoved" => {
+                event.get("Interface")
+            }
+            _ => return Ok(None),
+        };
+        let queue = event.get("Queue");
+        let name = extension(interface, event.get("StateInterface"));
+        if !is_name(name) || !is_name(queue) || interface.len() > MAX_INTERFACE {
+            return Ok(None);
+        }
+        let key = (name.to_owned(), queue.to_owned(), interface.to_owned());
+        if event.get("Event") == "QueueMemberRemoved" {
+            self.members.remove(&key);
+            return Ok(Some(key.0));
+        }
+        if !self.members.contains_key(&key)
+            && self.members.len() >= max_names.saturating_mul(MEMBERS_PER_NAME)
+        {
+            return Err(Full);
+        }
+        let member = self.members.entry(key).or_default();
+        member.is_paused = event.get("Paused") == "1";
+        member.reason = shortened(&unescaped(event.get("PausedReason")), MAX_REASON);
+        member.paused_at = time(event.get("LastPause"));
+        member.logged_in_at = time(event.get("LoginTime"));
+        member.is_listed = true;
+        Ok(Some(name.to_owned()))
+    }
+
+    /// Removes the members that no event has named since the last call, and returns their extensions.
+    pub fn remove_unlisted(&mut self) -> Vec<String> {
+        let unlisted = self.members.extract_if(.., |_, member| !std::mem::take(&mut member.is_listed));
+        unlisted.map(|((name, ..), _)| name).collect()
+    }
+
+    /// An agent is paused if no queue offers calls, and then has the reason of the latest pause.
+    pub fn agent(&self, name: &str) -> Option<QueueAgent> {
+        let from_name = self.members.range(first_key(name)..);
+        let members: Vec<_> = from_name.take_while(|(key, _)| key.0 == name).collect();
+        let latest = members.iter().map(|(_, member)| *member).max_by_key(|member| member.paused_at)?;
+        let mut queues: Vec<_> = members.iter().map(|(key, _)| key.1.clone()).collect();
+        queues.dedup();
+        queues.truncate(QueueAgent::MAX_QUEUES);
+        if members.iter().all(|(_, member)| member.is_paused) {
+            return Some(QueueAgent {
+                queues,
+                is_paused: true,
+                reason: latest.reason.clone(),
+                since: latest.paused_at,
+            });
+        }
+        let since = members.iter().filter_map(|(_, member)| member.logged_in_at).min();
+        Some(QueueAgent { queues, since, ..QueueAgent::default() })
+    }
+
+    /// Returns the actions that pause an agent during do not disturb, and that end only those pauses afterwards.
+    pub fn pause_actions(&mut self, name: &str, has_do_not_disturb: bool) -> Vec<Action> {
+        let mut actions = Vec::new();
+        for ((_, queue, interface), member) in
+            self.members.range_mut(first_key(name)..).take_while(|(key, _)| key.0 == name)
+        {
+            let has_own_pause = member.is_paused && member.reason == OWN_REASON;
+            let wanted = (has_do_not_disturb || has_own_pause).then_some(has_do_not_disturb);
+            // The PBX may not have reported the opposite value yet.
+            let is_paused = std::mem::replace(&mut member.asked, wanted).unwrap_or(member.is_paused);
+            let action = Action::new("QueuePause").with("Queue", queue).with("Interface", interface);
+            match wanted {
+                Some(true) if !is_paused => {
+                    actions.push(action.with("Paused", "true").with("Reason", OWN_REASON))
+                }
+                Some(false) if is_paused => actions.push(action.with("Paused", "false")),
+                _ => {}
+            }
+        }
+        actions
+    }
+}
+
+/// Reads `101` in FreePBX's `hint:101@ext-local`, or else in `Local/101@from-queue/n` or `PJSIP/101`.
+fn extension<'a>(interface: &'a str, state_interface: &'a str) -> &'a str {
+    let of_interface = || interface.split_once('/').map_or("", |(_, rest)| rest);
+    let rest = state_interface.strip_prefix("hint:").unwrap_or_else(of_interface);
+    rest.split(['@', '/']).next().unwrap_or_default()
+}
+
+/// Reads seconds since 1970, where 0 means never.
+fn time(text: &str) -> Option<Timestamp> {
+    let seconds = text.parse::<u32>().ok().filter(|seconds| *seconds > 0)?;
+    Some(Timestamp(u64::from(seconds) * 1_000))
+}
+
+fn first_key(name: &str) -> (String, String, String) {
+    (name.to_owned(), String::new(), String::new())
+}

@@ -1,0 +1,130 @@
+//! One do not disturb with FreePBX, and the agents of queues.
+
+use presence::queue_agent::QueueAgent;
+use presence::time::Timestamp;
+
+use super::*;
+use crate::QueueSettings;
+
+const LAMP: &str = "Custom:DND101";
+const KEY: &str = "Custom:DEVDND101";
+
+#[test]
+fn a_do_not_disturb_that_vedette_has_set_ends_with_its_status_also_at_the_next_hub() {
+    let mut first = sharing();
+    first.wish(Status::DoNotDisturb, "");
+    assert_eq!(first.actions("DBPut", "Key"), ["101"]);
+    assert_eq!(first.statuses("101").last(), Some(&Some(Status::DoNotDisturb)));
+    let mut next = sharing();
+    first.devices.iter().for_each(|(name, state)| next.set_device(name, state));
+
+    next.wish(Status::Available, "");
+
+    assert_eq!(next.actions("DBDel", "Key"), ["101"]);
+    assert_eq!([&next.devices[LAMP], &next.devices[KEY]], ["UNAVAILABLE", "NOT_INUSE"]);
+}
+
+#[test]
+fn a_do_not_disturb_of_the_pbx_ends_only_by_a_later_choice() {
+    let mut pbx = sharing();
+    pbx.set_device(KEY, "BUSY");
+    pbx.set_device(LAMP, "BUSY");
+
+    pbx.wish(Status::Available, "");
+    assert!(pbx.actions("DBDel", "Key").is_empty());
+
+    pbx.session.set_wish(Wish {
+        user: "alice".into(),
+        domain: "lab.test".into(),
+        names: vec!["101".into()],
+        status: Status::Available,
+        note: None,
+        ends_do_not_disturb: true,
+    });
+    pbx.run();
+    assert_eq!(pbx.actions("DBDel", "Key"), ["101"]);
+}
+
+#[test]
+fn its_end_at_the_pbx_is_not_overwritten_while_the_wish_follows() {
+    let mut pbx = sharing();
+    pbx.wish(Status::DoNotDisturb, "");
+
+    pbx.set_device(LAMP, "UNAVAILABLE");
+    pbx.set_device(KEY, "UNAVAILABLE");
+    pbx.wish(Status::DoNotDisturb, "");
+
+    assert_eq!(pbx.actions("DBPut", "Key").len(), 1);
+}
+
+#[test]
+fn without_the_right_to_the_database_nothing_is_written() {
+    let mut pbx = Pbx { refuses: "DBPut", ..Pbx::new(AmiSessionSettings { shares_dnd: true, ..settings() }) };
+    pbx.connect();
+
+    pbx.wish(Status::DoNotDisturb, "");
+
+    assert!(pbx.actions("Setvar", "Variable").is_empty());
+    assert!(pbx.warning().contains("`system`"), "{}", pbx.warning());
+}
+
+#[test]
+fn an_agent_is_paused_when_no_queue_offers_calls_and_ends_with_the_last_queue() {
+    let mut pbx = with_queues(false);
+    let agent = |pbx: &Pbx| QueueAgent::of(pbx.last("101", package::PRESENCE).as_bytes());
+    let queues = vec!["400".to_owned(), "401".to_owned()];
+
+    pbx.event(&member("QueueMemberAdded", "400", None));
+    pbx.event(&member("QueueMemberAdded", "401", Some("Training")));
+    assert_eq!(
+        agent(&pbx),
+        Some(QueueAgent { queues: queues.clone(), since: Some(Timestamp(5_000)), ..Default::default() })
+    );
+
+    pbx.event(&member("QueueMemberPause", "400", Some("Lunch")).replace("LastPause: 9", "LastPause: 12"));
+    assert_eq!(
+        agent(&pbx),
+        Some(QueueAgent { queues, is_paused: true, reason: "Lunch".into(), since: Some(Timestamp(12_000)) })
+    );
+
+    pbx.event(&member("QueueMemberRemoved", "400", None));
+    // The next lists lack the other member.
+    pbx.pass(130);
+    assert_eq!(agent(&pbx), None);
+}
+
+#[test]
+fn do_not_disturb_ends_only_the_pause_that_it_has_set() {
+    for pauses in [true, false] {
+        let mut pbx = with_queues(pauses);
+        pbx.event(&member("QueueMemberAdded", "400", None));
+        pbx.event(&member("QueueMemberAdded", "401", Some("Lunch")));
+
+        pbx.wish(Status::DoNotDisturb, "");
+        let reason = pbx.actions("QueuePause", "Reason").concat();
+        pbx.event(&member("QueueMemberPause", "400", Some(&reason)));
+        pbx.wish(Status::Available, "");
+
+        let written: Vec<_> =
+            pbx.actions("QueuePause", "Queue").into_iter().zip(pbx.actions("QueuePause", "Paused")).collect();
+        assert_eq!(written, if pauses { vec![("400", "true"), ("400", "false")] } else { Vec::new() });
+    }
+}
+
+fn sharing() -> Pbx {
+    Pbx::connected(AmiSessionSettings { shares_dnd: true, ..settings() })
+}
+
+fn with_queues(pauses: bool) -> Pbx {
+    Pbx::connected(AmiSessionSettings { queues: Some(QueueSettings { pauses }), ..settings() })
+}
+
+/// Returns an event with the names that FreePBX gives a member.
+fn member(event: &str, queue: &str, pause: Option<&str>) -> String {
+    format!(
+        "Event: {event}\nQueue: {queue}\nInterface: Local/101@from-queue/n\nStateInterface: hint:101@ext-local\nLoginTime: 5\n\
+         LastPause: 9\nPaused: {}\nPausedReason: {}",
+        u8::from(pause.is_some()),
+        pause.unwrap_or_default()
+    )
+}
