@@ -17,6 +17,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use http_api::json;
 use http_api::query::ImportQuery;
+use provisioning::ImportPlan;
 use provisioning::RowAction;
 use sha2::{Digest, Sha256};
 use sheets::SheetColumn;
@@ -221,7 +222,8 @@ async fn finish(mut import: Import) -> Result<Form, ApiError> {
     import.finish().await?;
     let mut form = Form::noting(format!("The import is complete: {}.", import.counts(false).summary()));
     // An answer has consequences that the preview, which was made before the answer, has not shown.
-    form.warning = import.warnings.iter().map(|warning| sentence(warning)).collect::<Vec<_>>().join(" ");
+    let warnings = import.warnings.iter().filter(|warning| !ImportPlan::repeats_question(warning));
+    form.warning = warnings.map(|warning| sentence(warning)).collect::<Vec<_>>().join(" ");
     Ok(form)
 }
 
