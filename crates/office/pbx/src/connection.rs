@@ -12,6 +12,7 @@ use control_link::{
 };
 use metrics::counter;
 use placement::{GroupId, PresentityKey};
+use presence::package;
 use sip::{Instant, Rate, RateLimiter};
 use tls::Protocol;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -116,6 +117,10 @@ enum Failure {
 }
 
 const NO_CONTROL: &str = "the PBX has no control link";
+const NO_NAMES: &str =
+    "the event socket gives no names; import the export of the PBX, or a list of the staff";
+const NO_DIRECTORY: &str = "the switch lists no directory of this domain, so only the users of registered phones are read, without \
+    names; import the export of the PBX for the rest";
 const QUEUE: usize = 256;
 const MAX_CALL_ORIGINS: usize = 10_000;
 const READ_BYTES: usize = 16 * 1024;
@@ -477,10 +482,11 @@ pub async fn try_control(pbx: Arc<CheckedPbx>, all: &Pbxs) -> Result<Option<Stri
 
 /// Returns the names of the PBX's extensions, or why it does not list them.
 pub async fn list_extensions(pbx: Arc<CheckedPbx>, all: &Pbxs) -> Result<ListedExtensions, String> {
-    let Some(Control { protocol: ControlProtocol::Ami(settings), .. }) = pbx.control.clone() else {
-        return Err("it has no AMI".to_owned());
-    };
+    let control = pbx.control.clone().ok_or(NO_CONTROL)?;
     let list = async {
+        let ControlProtocol::Ami(settings) = control.protocol.clone() else {
+            return list_users(pbx, control.session(), all).await;
+        };
         let mut listing = AmiListing::new(settings);
         let mut buffer = vec![0; READ_BYTES];
         let mut socket = connect(pbx, all.resolver.clone(), all.tls.clone()).await?;
@@ -500,6 +506,59 @@ pub async fn list_extensions(pbx: Arc<CheckedPbx>, all: &Pbxs) -> Result<ListedE
         .await
         .map_err(|_| format!("it took more than {} s", LISTING_TIME.as_secs()))?;
     listed.map_err(|failure: Failure| failure.to_string())
+}
+
+/// Returns the users of the entry's own domain from the first list of a session, which has no names.
+async fn list_users(
+    pbx: Arc<CheckedPbx>,
+    mut session: Box<dyn ControlSession>,
+    all: &Pbxs,
+) -> Result<ListedExtensions, Failure> {
+    let now = Instant(0);
+    let domain = pbx.settings.domain.clone();
+    let mut hosts = pbx.hosts(&[domain.clone()].into());
+    // At a switch with several domains, the users under the address of the switch belong to none of them.
+    hosts.retain(|host, _| *host == domain || !pbx.has_several_domains());
+    session.set_hosts(hosts, now);
+    session.connect(now);
+    let mut socket = connect(pbx, all.resolver.clone(), all.tls.clone()).await?;
+    let mut buffer = vec![0; READ_BYTES];
+    let mut listed = ListedExtensions::default();
+    let mut with_phones = BTreeMap::new();
+    loop {
+        let length =
+            Some(socket.read(&mut buffer).await?).filter(|length| *length > 0).ok_or(Loss::Closed)?;
+        session.handle_bytes(&buffer[..length], now)?;
+        while let Some(output) = session.poll_output() {
+            match output {
+                SessionOutput::Send(text) => {
+                    socket.write_all(text.as_bytes()).await.and(socket.flush().await)?
+                }
+                SessionOutput::Users { users, .. } => {
+                    listed.names.extend(users.iter().map(|user| (user.user().into_owned(), String::new())));
+                }
+                SessionOutput::State { address, package: package::PRESENCE, document } => {
+                    // Parking slots and feature keys have a state too, under names such as `park+5901`.
+                    let is_key = address.user().rfind('+').is_some_and(|place| place > 0);
+                    if !is_key && !document.is_empty() {
+                        with_phones.insert(address.user().into_owned(), String::new());
+                    }
+                }
+                SessionOutput::Listed { warning, .. } => {
+                    listed.warnings.extend(warning);
+                    // FusionPBX lists no directory, so its users are known only by their phones.
+                    if listed.names.is_empty() {
+                        listed.names = with_phones;
+                        listed.warnings.push(NO_DIRECTORY.to_owned());
+                    } else {
+                        listed.warnings.push(NO_NAMES.to_owned());
+                    }
+                    return Ok(listed);
+                }
+                _ => {}
+            }
+        }
+    }
 }
 
 /// Looks the host up for each connection, and connects to the checked addresses.

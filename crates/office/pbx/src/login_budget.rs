@@ -2,6 +2,8 @@
 //!
 //! PBXs often ban an address after five failed log-ins in ten minutes, and a ban of a dispatcher stops all its phones. So accounts that
 //! the server has not accepted yet are tried one at a time.
+//!
+//! No budget helps against FusionPBX's Event Guard, which bans at the first failure. The manual exempts the dispatchers there.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

@@ -239,10 +239,12 @@ Examples:
 
 docs/connectors.md describes the settings. Secrets are not shown, and stay if the file leaves them out.")]
     Connectors(connectors::Args),
-    /// Add, check, list or remove the PBXs of domains
+    /// Connect, add, check, list or remove the PBXs of domains
     #[command(after_help = "\
 Examples:
   vedette ctl pbx                                 all, with their subscriptions and the last error
+  vedette ctl pbx connect acme.example --ami 192.0.2.20 --ami-user vedette --admin 101
+                                                  get its people and their states; no phone is moved
   vedette ctl pbx add acme.example 192.0.2.20     check a PBX, and relay the phones of the domain to it
   vedette ctl pbx check                           what works, what is missing, and the lines to paste at the PBX
   vedette ctl pbx acme.example --set pbx.json     {\"server\": \"pbx.acme.example\", \"user\": \"199\", \"password\": \"...\"}

@@ -1,5 +1,6 @@
 //! `vedette ctl pbx`: the PBXs of domains.
 
+mod connect;
 mod entry;
 
 use std::io::Write;
@@ -34,6 +35,15 @@ pub struct Args {
 enum Step {
     /// List the PBXs; the default
     List,
+    /// Get the people of a PBX and their states by AMI or the event socket, and invite an administrator; no phone is moved
+    #[command(after_help = "\
+Examples:
+  vedette ctl pbx connect acme.example --ami 192.0.2.20 --ami-user vedette --admin 101
+  vedette ctl pbx connect acme.example --event-socket 192.0.2.20 --admin 101 --base-url https://presence.acme.example
+
+It asks for the password, and adds a tenant if the domain is not served. Run it again to add new extensions, or to change the password.
+docs/connect.md has the lines for the PBX.")]
+    Connect(Box<connect::Connect>),
     /// Check a PBX and store it, or add parts to the present entry
     #[command(after_help = "\
 Examples:
@@ -57,6 +67,7 @@ Examples:
 
 pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
     match args.step {
+        Some(Step::Connect(args)) => return connect::run(client, *args, as_json, out).await,
         Some(Step::Add(add)) => return entry::add(client, *add, as_json, out).await,
         Some(Step::Check { domain }) => return entry::check(client, domain, as_json, out).await,
         Some(Step::Remove { domain }) => return remove(client, &domain, as_json, out).await,

@@ -1,6 +1,6 @@
 //! `vedette ctl people`: the people of the directory.
 
-mod import;
+pub mod import;
 mod text_flags;
 
 use std::io::Write;
@@ -316,7 +316,7 @@ async fn find(client: &Client, search: Option<&str>, filter: Filter) -> Result<P
     Ok(all)
 }
 
-async fn invite(client: &Client, address: &str, base_url: Option<Url>) -> Result<PersonInvited, Failure> {
+pub async fn invite(client: &Client, address: &str, base_url: Option<Url>) -> Result<PersonInvited, Failure> {
     crate::invitations::check_base_url(client, base_url.as_ref())?;
     let mut invited = client.call(routes::INVITE.at([address])).await?;
     if let Some(base) = base_url {

@@ -13,6 +13,7 @@ mod leavers;
 mod listeners;
 mod metrics_token;
 mod pbx;
+mod pbx_connect;
 mod pbx_entry;
 mod people_ctl;
 mod released;

@@ -106,8 +106,14 @@ pub fn lines_to_paste(pbx: &CheckedPbx, kind: PbxKind, findings: &[CheckFinding]
             add("In the SIP profile of the phones", FREESWITCH_PROFILE);
             add("For an account, in the directory of each domain", FREESWITCH_ACCOUNT);
             if pbx.guard.is_none() && !works("event_socket") {
-                add("For the event socket, in event_socket.conf.xml", FREESWITCH_SOCKET);
-                add("For the event socket, in acl.conf.xml", FREESWITCH_ACL);
+                add(
+                    "For the event socket, in event_socket.conf.xml (FusionPBX: follow docs/pbx-freeswitch.md instead)",
+                    FREESWITCH_SOCKET,
+                );
+                add(
+                    "For the event socket, in acl.conf.xml (FusionPBX: Advanced > Access Controls)",
+                    FREESWITCH_ACL,
+                );
             }
         }
         PbxKind::Kamailio => {

@@ -127,6 +127,16 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write
     show(&send(client, &query, content).await?, as_json, out)
 }
 
+/// Imports the extensions of a domain's PBX.
+pub async fn from_pbx(client: &Client, domain: &str) -> Result<Imported, Failure> {
+    let query = ImportQuery {
+        source: Some(ImportOrigin::Pbx),
+        domain: Some(domain.to_owned()),
+        ..ImportQuery::default()
+    };
+    send(client, &query, Vec::new()).await
+}
+
 /// Lists the stored questions, or answers some.
 pub async fn questions(
     client: &Client,

@@ -99,7 +99,10 @@ pub async fn import(
         warnings.insert(0, catalogue::OWN_LOCK_OUT.to_owned());
     }
     warnings.append(&mut plan.warnings);
-    warnings.extend(without_passwords(&api.integrations.entries(), &plan).filter(|_| has_accounts));
+    // The extensions of a PBX have their passwords there, so for that source the warning would come with every import.
+    if has_accounts && source != ImportSource::Pbx {
+        warnings.extend(without_passwords(&api.integrations.entries(), &plan));
+    }
 
     let stores = !request.is_preview && plan.refused == 0;
     if stores && !request.is_confirmed && !plan.upset_domains.is_empty() {
@@ -398,12 +401,12 @@ async fn of_pbx(
     let entries = api.integrations.entries();
     let domains = entries.pbxs.iter().map(|(domain, _)| domain).filter(|domain| is_meant(domain));
     let pbxs = domains.filter_map(|domain| entries.pbx(domain));
-    let pbx = match <[_; 1]>::try_from(pbxs.filter(|pbx| pbx.has_ami()).collect::<Vec<_>>()) {
+    let pbx = match <[_; 1]>::try_from(pbxs.filter(|pbx| pbx.has_control()).collect::<Vec<_>>()) {
         Ok([pbx]) => pbx,
         Err(none) if none.is_empty() => {
             return Err(refusal(BadChangeKind::Missing.because(
-                "no PBX with AMI is set for the domain",
-                "add `ami` to its PBX, or import the export of the PBX",
+                "no PBX with a control link is set for the domain",
+                "add `ami` or `event_socket` to its PBX, or import the export of the PBX",
             )));
         }
         Err(_) => {
@@ -413,6 +416,7 @@ async fn of_pbx(
         }
     };
     let domain = pbx.settings.domain.clone();
+    let has_ami = pbx.has_ami();
     let listed = pbx::list_extensions(pbx, &api.integrations.pbx_settings).await;
     let listed = listed.map_err(|why| {
         refusal(BadChangeKind::Conflict.because(
@@ -435,7 +439,10 @@ async fn of_pbx(
         }
     });
     let rows = numbered(fields);
-    if !rows.is_empty() && rows.iter().flat_map(|row| &row.fields).all(|fields| fields.name.is_none()) {
+    if has_ami
+        && !rows.is_empty()
+        && rows.iter().flat_map(|row| &row.fields).all(|fields| fields.name.is_none())
+    {
         warnings.push("the PBX has sent no names; if its endpoints have a `callerid`, load Asterisk's module func_pjsip_endpoint".to_owned());
     }
     Ok(rows)

@@ -1,0 +1,291 @@
+//! `vedette ctl pbx connect`: the people of a PBX, their states and an administrator, from the control link alone.
+//!
+//! The steps are the operations of `tenant add`, `pbx add`, `people import --from pbx`, `people set` and `people invite`. Each step keeps
+//! what is stored already, so the command can be repeated after a failure. It sets no `upstream`, so no call depends on Vedette.
+
+use std::io::Write;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use http_api::json::{
+    Imported, Pbx, PbxCheck, PbxLinkStatus, PbxVerdict, Person, PersonInvited, PersonRole, SetPerson,
+    SetTenant,
+};
+use http_api::names::JSON;
+use http_api::routes;
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
+use url::Url;
+
+use crate::client::Client;
+use crate::failure::Failure;
+use crate::table::printable;
+use crate::view::moment;
+use crate::{invitations, names, path_flag, people, secret, warn};
+
+/// How long the command waits for the first states of the link, and the pause between two looks.
+const LINK_TIME: Duration = Duration::from_secs(30);
+const LINK_PAUSE: Duration = Duration::from_millis(200);
+const RECIPE: &str = "docs/connect.md has the lines for the PBX";
+
+#[derive(Debug, clap::Args)]
+#[command(group = clap::ArgGroup::new("link").required(true).args(["ami", "event_socket"]))]
+pub struct Connect {
+    /// The domain of the people, such as that of the company; for FreeSWITCH the domain at the switch
+    domain: String,
+    /// Asterisk's AMI: host, host:port or tls://host:port
+    #[arg(long, value_name = "HOST", requires = "ami_user")]
+    ami: Option<String>,
+    /// The user in manager.conf
+    #[arg(long, value_name = "USER", conflicts_with = "event_socket")]
+    ami_user: Option<String>,
+    /// FreeSWITCH's event socket: host or host:port
+    #[arg(long, value_name = "HOST")]
+    event_socket: Option<String>,
+    /// The file with the password of AMI or the event socket; - is the standard input, or a prompt
+    #[arg(long, value_name = "FILE", default_value = "-", value_parser = path_flag())]
+    #[arg(aliases = ["ami-password-file", "event-socket-password-file"])]
+    password_file: PathBuf,
+    /// The extension or the name of the person who is invited as administrator
+    #[arg(long, value_name = "PERSON")]
+    admin: String,
+    /// The URL at which people reach the pages [default: that of the API]
+    #[arg(long, value_name = "URL")]
+    base_url: Option<Url>,
+}
+
+/// Prints a line after each step, so that the user of a command that fails knows what is stored. JSON has only the result.
+struct Steps<'o> {
+    out: &'o mut dyn Write,
+    as_json: bool,
+}
+
+pub async fn run(client: &Client, args: Connect, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
+    client.require_token()?;
+    invitations::check_base_url(client, args.base_url.as_ref())?;
+    let domain = args.domain.trim().to_lowercase();
+    let pbxs = client.call(routes::PBXS).await?.pbxs;
+    let mut settings = args.laid_over(present_entry(&pbxs, &domain)?).await?;
+    let mut steps = Steps { out, as_json };
+
+    let is_new_tenant = add_tenant(client, &domain).await?;
+    let check = match checked(client, &domain, &settings).await {
+        Ok(check) => check,
+        Err(failure) => {
+            // The check needs a served domain. Without this removal, each mistyped attempt would leave a tenant.
+            if is_new_tenant {
+                client.call(routes::REMOVE_TENANT.at([&domain])).await?;
+            }
+            return Err(failure);
+        }
+    };
+    if is_new_tenant {
+        steps.done("tenant", &format!("{domain} is added"))?;
+    }
+    if let Some(kind) = &check.kind {
+        settings["kind"] = json!(kind);
+    }
+    client.call(routes::SET_PBX.at([&domain]).file(JSON, settings.to_string())).await?;
+    steps.done("PBX", "accepts the log-in, and is stored")?;
+    // The status names the demo accounts only while they work beyond loopback, so it cannot tell whether this first PBX has ended any.
+    if pbxs.is_empty() {
+        steps.done("demo", "any demo accounts have ended, because their passwords are public")?;
+    }
+    let pbx = wait_for_states(client, &domain).await?;
+    steps.done("states", "follow the PBX")?;
+    let imported = import(client, &domain).await?;
+    steps.done("people", &imported.summary())?;
+    let administrator = appoint(client, &domain, &args.admin).await?;
+    let invitation = invite(client, &administrator, args.base_url.clone()).await?;
+    steps.done("admin", format!("{} {}", administrator.address, administrator.name).trim_end())?;
+
+    let result = json!({
+        "pbx": pbx,
+        "imported": imported,
+        "administrator": administrator.address,
+        "invitation": invitation,
+    });
+    crate::answer(steps.out, as_json, &result, |_| {
+        next_steps(&domain, &administrator, invitation.as_ref(), args.base_url.as_ref())
+    })
+}
+
+impl Connect {
+    /// Returns the settings with the link of the flags. Other fields stay, such as `upstream` and the link's `calls`.
+    async fn laid_over(&self, mut settings: Value) -> Result<Value, Failure> {
+        let (link, what, server) = match &self.ami {
+            Some(server) => ("ami", "password of AMI", Some(server)),
+            None => ("event_socket", "password of the event socket", self.event_socket.as_ref()),
+        };
+        settings[link]["server"] = json!(server);
+        settings[link]["password"] = json!(secret::read(what, &self.password_file).await?);
+        if let Some(user) = &self.ami_user {
+            settings[link]["user"] = json!(user);
+        }
+        Ok(settings)
+    }
+}
+
+impl Steps<'_> {
+    fn done(&mut self, step: &str, text: &str) -> Result<(), Failure> {
+        if !self.as_json {
+            writeln!(self.out, "{step:6}  {}", printable(text))?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns the settings of the domain's entry, or empty settings.
+fn present_entry(pbxs: &[Pbx], domain: &str) -> Result<Value, Failure> {
+    if let Some(own) = pbxs.iter().find(|pbx| pbx.domain() == domain) {
+        return Ok(Value::Object(own.settings.clone()));
+    }
+    // An entry of its own would take the domain from the switch, and the calls of its phones would stop being relayed.
+    if let Some(switch) = pbxs.iter().find(|pbx| has_other_domain(pbx, domain)) {
+        return Err(Failure::NotDone(format!(
+            "the PBX of {} serves {domain} too, by its `domains`; import the people from its export, and invite one of them (docs/customers.md)",
+            switch.domain()
+        )));
+    }
+    Ok(json!({}))
+}
+
+fn has_other_domain(pbx: &Pbx, domain: &str) -> bool {
+    let others = pbx.settings.get("domains").and_then(Value::as_array);
+    others.is_some_and(|others| others.iter().any(|other| other == "*" || other == domain))
+}
+
+/// Serves the domain by a tenant with the same name, unless the domain is served. Returns whether the tenant is new.
+async fn add_tenant(client: &Client, domain: &str) -> Result<bool, Failure> {
+    let tenants = client.call(routes::TENANTS).await?.tenants;
+    if tenants.iter().any(|tenant| tenant.domains.iter().any(|served| served == domain)) {
+        return Ok(false);
+    }
+    // The write below would replace the domains of that tenant.
+    if let Some(namesake) = tenants.iter().find(|tenant| tenant.name == domain) {
+        return Err(Failure::Usage(format!(
+            "{domain} is the name of a tenant; name one of its domains: {}",
+            namesake.domains.join(", ")
+        )));
+    }
+    let tenant = SetTenant { domains: Some(vec![domain.to_owned()]), ..SetTenant::default() };
+    client.call(routes::SET_TENANT.at([domain]).body(&tenant)).await?;
+    Ok(true)
+}
+
+/// Returns a check in which no part fails. Its optional parts and their lines are left to `pbx check`: they belong to the second step.
+async fn checked(client: &Client, domain: &str, settings: &Value) -> Result<PbxCheck, Failure> {
+    let check = client.call(routes::CHECK_PBX.at([domain]).file(JSON, settings.to_string())).await?;
+    if let Some(failed) = check.findings.iter().find(|finding| finding.verdict == PbxVerdict::Fails) {
+        let reason = printable(&format!("{}: {}", failed.part, failed.text));
+        return Err(Failure::NotDone(format!("{reason}\nNothing was stored; {RECIPE}.")));
+    }
+    for finding in check.findings.iter().filter(|finding| finding.verdict == PbxVerdict::Warning) {
+        warn(&finding.text);
+    }
+    Ok(check)
+}
+
+/// Returns the entry when its link has listed the states, so that the page has them when the command ends.
+async fn wait_for_states(client: &Client, domain: &str) -> Result<Pbx, Failure> {
+    let deadline = Instant::now() + LINK_TIME;
+    loop {
+        let pbx = client.call(routes::PBX.at([domain])).await?;
+        let link = pbx.state.ami.clone().or_else(|| pbx.state.event_socket.clone()).unwrap_or_default();
+        if link.status == PbxLinkStatus::Up {
+            return Ok(pbx);
+        }
+        if Instant::now() >= deadline {
+            let reason = link.error.or(pbx.state.problem).unwrap_or_else(|| "no reason is known".to_owned());
+            return Err(Failure::NotDone(format!(
+                "the PBX has sent no states within {} s ({}); run this again when `vedette ctl pbx` shows the link as up",
+                LINK_TIME.as_secs(),
+                printable(&reason)
+            )));
+        }
+        sleep(LINK_PAUSE).await;
+    }
+}
+
+async fn import(client: &Client, domain: &str) -> Result<Imported, Failure> {
+    let imported = people::import::from_pbx(client, domain).await?;
+    for warning in &imported.warnings {
+        warn(warning);
+    }
+    if imported.refused > 0 {
+        return Err(Failure::NotDone(format!(
+            "{} extensions are refused, so no person was stored; `vedette ctl people import --from pbx --domain {domain}` lists them, \
+             and passes them over with --skip",
+            imported.refused
+        )));
+    }
+    Ok(imported)
+}
+
+/// Makes a person of the domain an administrator. The person must exist, because a mistyped extension would get the role otherwise.
+async fn appoint(client: &Client, domain: &str, typed: &str) -> Result<Person, Failure> {
+    let is_extension = !typed.contains(['@', ' ']);
+    let address = if is_extension {
+        format!("{typed}@{domain}")
+    } else {
+        names::address(client, typed.to_owned()).await?
+    };
+    let person = match client.call(routes::PERSON.at([&address])).await {
+        Ok(person) if person.address.ends_with(&format!("@{domain}")) => person,
+        Ok(_) | Err(Failure::Refused { status: 404, .. }) => {
+            return Err(Failure::NotDone(format!(
+                "--admin {typed:?} is no person of {domain}; run this again with a number that `vedette ctl people` lists, \
+                 or after `vedette ctl people add USER@{domain} --name NAME`"
+            )));
+        }
+        Err(failure) => return Err(failure),
+    };
+    if person.role == PersonRole::Administrator {
+        return Ok(person);
+    }
+    let change = SetPerson { role: Some(PersonRole::Administrator), ..SetPerson::default() };
+    let person = client.call(routes::CHANGE_PERSON.at([&person.address]).body(&change)).await?;
+    warn(&person.warning);
+    Ok(person)
+}
+
+/// Returns `None` for a person who can log in: an invitation would let its reader replace that log-in.
+async fn invite(
+    client: &Client,
+    person: &Person,
+    base_url: Option<Url>,
+) -> Result<Option<PersonInvited>, Failure> {
+    if person.has_password || !person.issuer.is_empty() {
+        return Ok(None);
+    }
+    people::invite(client, &person.address, base_url).await.map(Some)
+}
+
+fn next_steps(
+    domain: &str,
+    administrator: &Person,
+    invitation: Option<&PersonInvited>,
+    base_url: Option<&Url>,
+) -> String {
+    let address = &administrator.address;
+    let login = match invitation {
+        Some(PersonInvited { link, ends, .. }) => {
+            format!(
+                "Open this link, and choose the password of {address}. It works once, until {}.\n\n  {link}",
+                moment(ends)
+            )
+        }
+        None => format!(
+            "{address} has a log-in already. For a forgotten password run `vedette ctl people invite {address}`."
+        ),
+    };
+    let (https, url) = match base_url {
+        Some(url) => ("", url.as_str().trim_end_matches('/')),
+        None => ("\n  let other machines open the pages: docs/connect.md#https-for-colleagues", "URL"),
+    };
+    format!(
+        "\n{login}\n\nNo phone was moved. Next:{https}\n  \
+         invite the colleagues: vedette ctl people invite-all --domain {domain} --base-url {url}\n  \
+         if phones shall get their lamps from Vedette: docs/pbx.md"
+    )
+}

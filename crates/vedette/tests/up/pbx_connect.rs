@@ -1,0 +1,109 @@
+//! `ctl pbx connect` at a server with the demo accounts, as the package starts it. `scripts/pbx/run.py first-command` has a real Asterisk.
+
+use std::io::{BufRead, BufReader, Write};
+use std::net::{TcpListener, TcpStream};
+
+use serde_json::Value;
+use test_kit::{Server, until};
+
+use crate::VEDETTE;
+
+const DIRECTORY: &str =
+    "userid|context|domain|group\n101|default|acme.test|default\n102|default|acme.test|default\n";
+
+#[test]
+fn one_command_gives_the_people_their_states_and_an_invitation_and_can_be_repeated() {
+    let server = VEDETTE.up(&["--managers", "1"]);
+    let switch = start_switch(DIRECTORY);
+
+    let first = connect(&server, &switch, "secret", "101").unwrap();
+    let second = connect(&server, &switch, "secret", "101").unwrap();
+
+    for text in
+        ["acme.test is added", "accounts have ended", "2 added", "https://pages.test/invitation?code="]
+    {
+        assert!(first.contains(text), "{text}: {first}");
+    }
+    assert!(second.contains("0 added, 0 changed, 2 unchanged") && !second.contains("is added"), "{second}");
+    assert_eq!(json(&server, &["people", "show", "101@acme.test"])["role"], "administrator");
+    assert_eq!(json(&server, &["presence", "101@acme.test"])["status"], "available");
+    assert_ne!(json(&server, &["pbx", "acme.test"])["upstream"], true);
+    until("the demo has ended", || {
+        json(&server, &["people", "show", "admin@vedette.test"])["blocked"] == true
+    });
+}
+
+#[test]
+fn a_wrong_password_stores_nothing_and_a_wrong_administrator_adds_no_person() {
+    let server = VEDETTE.up(&["--managers", "1"]);
+    // As FusionPBX, this switch lists no directory.
+    let switch = start_switch("+OK\n");
+
+    let wrong_password = connect(&server, &switch, "wrong", "101").unwrap_err();
+    let tenants = server.ctl(&["tenant"]);
+    let wrong_person = connect(&server, &switch, "secret", "1011").unwrap_err();
+
+    assert!(wrong_password.contains("refuses the password"), "{wrong_password}");
+    assert!(!tenants.contains("acme.test"), "{tenants}");
+    assert!(wrong_person.contains("is no person of acme.test"), "{wrong_person}");
+    let people = json(&server, &["--tenant", "acme.test", "people"]);
+    assert!(people["count"] == 1 && people["people"][0]["address"] == "101@acme.test", "{people}");
+}
+
+#[test]
+fn the_command_takes_no_domain_from_a_switch_that_relays_its_calls() {
+    let server = VEDETTE.up(&["--managers", "1"]);
+    let switch = start_switch(DIRECTORY);
+    server.ctl(&["pbx", "add", "vedette.test", &switch, "--kind", "freeswitch", "--domains", "*", "--force"]);
+
+    let refusal = connect(&server, &switch, "secret", "101").unwrap_err();
+
+    assert!(refusal.contains("serves acme.test too"), "{refusal}");
+}
+
+fn connect(server: &Server, switch: &str, password: &str, admin: &str) -> Result<String, String> {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, password).unwrap();
+    let link = ["--event-socket", switch, "--password-file", file.path().to_str().unwrap()];
+    let invitation = ["--admin", admin, "--base-url", "https://pages.test"];
+    server.try_ctl(&[&["pbx", "connect", "acme.test"][..], &link, &invitation].concat())
+}
+
+fn json(server: &Server, command: &[&str]) -> Value {
+    serde_json::from_str(&server.ctl(&[command, &["--json"]].concat())).unwrap()
+}
+
+/// Returns the address of an event socket at which the phone of 101 is registered.
+fn start_switch(directory: &'static str) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    std::thread::spawn(move || {
+        for socket in listener.incoming().flatten() {
+            std::thread::spawn(move || answer_commands(&socket, directory));
+        }
+    });
+    address
+}
+
+fn answer_commands(mut socket: &TcpStream, directory: &str) -> std::io::Result<()> {
+    socket.write_all(b"Content-Type: auth/request\n\n")?;
+    for line in BufReader::new(socket).lines() {
+        let line = line?;
+        let Some(command) = line.strip_prefix("api ") else {
+            if !line.is_empty() {
+                let reply = if line == "auth wrong" { "-ERR invalid" } else { "+OK" };
+                write!(socket, "Content-Type: command/reply\nReply-Text: {reply}\n\n")?;
+            }
+            continue;
+        };
+        let body = match command {
+            "show channels as json" => r#"{"row_count":0}"#,
+            "sofia status" => "internal\tprofile\tsip:mod_sofia@127.0.0.1\n",
+            "sofia status profile internal reg" => "User:\t101@acme.test\n",
+            "list_users domain acme.test" => directory,
+            _ => "+OK\n",
+        };
+        write!(socket, "Content-Type: api/response\nContent-Length: {}\n\n{body}", body.len())?;
+    }
+    Ok(())
+}
