@@ -24,7 +24,10 @@ EXTENSIONS = ("100", "101", "102", "103", "104", "105")
 SOON, START = 15, 90
 # The servers of a scenario listen for TLS if these files exist.
 CERTIFICATE, KEY = Path("lab.crt"), Path("lab.key")
-RECIPE_PAGES = ("pbx.md", "pbx-asterisk.md", "pbx-freeswitch.md", "pbx-kamailio.md", "pbx-opensips.md", "pbx-special.md", "sbc.md")
+RECIPE_PAGES = (
+    *("connect.md", "pbx.md", "sbc.md"),
+    *("pbx-asterisk.md", "pbx-freeswitch.md", "pbx-kamailio.md", "pbx-opensips.md", "pbx-special.md"),
+)
 
 
 class Failed(Exception):

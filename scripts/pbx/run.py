@@ -20,6 +20,7 @@ import day
 import edges
 import event_socket
 import federation
+import first_command
 import lab
 import links
 import office
@@ -144,6 +145,7 @@ SCENARIOS = {
     "federation": single("two clusters watch each other over mutual TLS", federation.two_clusters, "openssl"),
     "federation-kamailio": single("the same with Kamailio's presence server", federation.with_kamailio, "openssl", "kamailio"),
     "tutorial": single("docs/tutorial.md, typed into four terminals", tutorial.follow, "baresip"),
+    "first-command": single("docs/connect.md: one command, HTTPS, the second step", first_command.follow, "asterisk", "caddy", "curl"),
     "tutorial-pbx": single("the four steps of docs/pbx.md, typed into terminals", tutorial.add_to_pbx, "asterisk", "baresip"),
     "freepbx-asks": single("FreePBX's Asterisk asks before it looks for a phone", recipes.freepbx_asks, "asterisk"),
     "kamailio-asks": single("Kamailio asks for decisions", recipes.kamailio_asks, "kamailio"),
