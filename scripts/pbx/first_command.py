@@ -1,4 +1,4 @@
-"""Follows docs/connect.md, with the command line and the settings of the packaged service. The browser is curl at the host of the phones."""
+"""Follows docs/connect.md, with the command line and the settings of the packaged service. The browser is curl at another host."""
 
 import os
 import re
