@@ -540,7 +540,10 @@ async fn list_users(
                 SessionOutput::State { address, package: package::PRESENCE, document } => {
                     // Parking slots and feature keys have a state too, under names such as `park+5901`.
                     let is_key = address.user().rfind('+').is_some_and(|place| place > 0);
-                    if !is_key && !document.is_empty() {
+                    if is_key || document.is_empty() {
+                        // Removing ended states keeps this map within the session's limit of names.
+                        with_phones.remove(address.user().as_ref());
+                    } else {
                         with_phones.insert(address.user().into_owned(), String::new());
                     }
                 }
