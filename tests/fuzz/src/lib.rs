@@ -173,11 +173,12 @@ pub fn ami(input: &[u8]) {
             domain: "lab.test".into(),
             names: vec!["101".into()],
             status: presence::status::Status::DoNotDisturb,
+            ends_do_not_disturb: false,
             note,
         });
         session.connect(now);
         let answers: String =
-            (1..=6).map(|id| format!("Response: Success\r\nActionID: {id}\r\n\r\n")).collect();
+            (1..=7).map(|id| format!("Response: Success\r\nActionID: {id}\r\n\r\n")).collect();
         let login = ["Asterisk Call Manager/11\r\n"].into_iter().chain(answers.split_inclusive("\r\n\r\n"));
         for piece in login.map(str::as_bytes).chain(stream.chunks(size)) {
             session.handle_bytes(piece, now).expect("no open action can fail");

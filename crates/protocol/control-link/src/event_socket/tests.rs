@@ -393,6 +393,7 @@ impl Pbx {
         let names = ["101", "a+102", "1\n\napi status"].map(String::from).into();
         let note = Some("\n\napi status".into());
         self.session.set_wish(Wish {
+            ends_do_not_disturb: false,
             user: "anna".into(),
             domain: "acme.example".into(),
             names,
