@@ -1,4 +1,4 @@
-//! What tests over real sockets share: a phone, the processes of the binary, an HTTP client, free ports, and an Asterisk.
+//! What tests over real sockets share: a phone, the processes of the binary, an HTTP client, free ports, an Asterisk, and Microsoft Graph.
 //!
 //! ```text
 //! static VEDETTE: Binary = Binary::new(env!("CARGO_BIN_EXE_vedette"));
@@ -17,6 +17,7 @@
 
 mod account;
 mod asterisk;
+mod graph;
 pub mod http;
 mod phone;
 mod ports;
@@ -26,6 +27,7 @@ mod wait;
 
 pub use account::{Account, DOMAIN};
 pub use asterisk::{Asterisk, AsteriskState};
+pub use graph::{MockGraph, MockGraphState};
 pub use phone::{Dialog, Phone, SipRequest, pidf, tag};
 pub use ports::free_address;
 pub use process::Process;

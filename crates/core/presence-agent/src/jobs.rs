@@ -44,7 +44,7 @@ use crate::values::LinkId;
 
 pub use crate::values::jobs::{
     CalendarOrder, CalendarResult, CalendarVersion, CalendarsHealth, ConnectorReport, JobInput, JobOutput,
-    LoginPermit, LoginReport, Pbx, RemoteHealth, RemoteService, Room,
+    LoginPermit, LoginReport, Pbx, RemoteHealth, RemoteService, Room, TEAMS_SOURCE,
 };
 
 pub(crate) struct Jobs {

@@ -69,9 +69,9 @@ impl TenantHealths {
         healths
     }
 
-    /// Adds a connector whose deliveries fail.
+    /// Adds a connector whose requests fail.
     pub fn add_failing_connector(&mut self, name: &str, domain: &str) {
-        let text = format!("The connector {name} delivers no statuses.");
+        let text = format!("The connector {name} fails to deliver or to read statuses.");
         self.add(TenantFindingKind::ConnectorFailing.at(domain, text, "See its last error."));
     }
 

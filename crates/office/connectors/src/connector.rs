@@ -9,7 +9,7 @@ use tokio::sync::watch;
 use tracing::debug;
 
 use crate::deliveries::{Delivery, DeliveryResult, DeliveryRules, Description, OwnStates};
-use crate::graph::Graph;
+use crate::graph::{Graph, TeamsReader};
 use crate::guard::{GuardedClient, normalized};
 use crate::http_service::HttpService;
 use crate::settings::{BadSettings, ConnectorSettings, ConnectorTarget, Flaw};
@@ -37,7 +37,7 @@ pub struct Connector {
 
 enum Service {
     Webhook(Webhook),
-    Graph(Box<Graph>),
+    Graph(Arc<Graph>),
     Http(HttpService),
 }
 
@@ -82,6 +82,24 @@ impl Connector {
     /// Returns the number of requests that may be in progress at a time.
     pub fn connections(&self) -> usize {
         self.rules.connections
+    }
+
+    /// Returns whether the states go to Teams, which must not get a status that was read there.
+    pub fn is_teams(&self) -> bool {
+        matches!(*self.service, Service::Graph(_))
+    }
+
+    /// Returns `None` unless the connector has the setting `read`.
+    pub fn reader(&self) -> Option<TeamsReader> {
+        let Service::Graph(graph) = &*self.service else { return None };
+        graph.reads.then(|| TeamsReader {
+            connector: self.name().to_owned(),
+            graph: graph.clone(),
+            client: self.client.clone(),
+            connections: self.rules.connections,
+            max_users: self.rules.presentities,
+            clock: self.clock.clone(),
+        })
     }
 
     pub(crate) fn of_tenant(self) -> Connector {
@@ -144,7 +162,7 @@ impl Service {
                 let uri = client.guard().check_url(&webhook.url)?;
                 Service::Webhook(Webhook::new(uri, &webhook.secret, webhook.previous_secret.as_ref())?)
             }
-            ConnectorTarget::Graph(graph) => Service::Graph(Box::new(Graph::new(graph, client)?)),
+            ConnectorTarget::Graph(graph) => Service::Graph(Arc::new(Graph::new(graph, client)?)),
             ConnectorTarget::Http(http) => Service::Http(HttpService::new(http, client.guard())?),
         })
     }

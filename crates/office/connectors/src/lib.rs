@@ -9,7 +9,7 @@
 //! | `state`, `template` | the values of a state, and their places in a request | pure |
 //! | `webhook`, `http_service` | the requests of these connectors | pure |
 //! | `reply`, `success` | what the status and the body of a response mean | pure |
-//! | `graph` | Microsoft Graph, with its login | |
+//! | `graph` | Microsoft Graph, with its login, and the reading of Teams | |
 //! | `guard` | servers that a URL may lead to, and an HTTP client for such URLs | |
 //! | `stored` | connectors that came through the API, and their secrets | pure |
 //! | `run` | the task of a connector | |
@@ -39,6 +39,7 @@ pub use deliveries::{
     Deliveries, DeliveriesFull, Delivery, DeliveryCounts, DeliveryResult, DeliveryRules, Description,
     Outcomes, OwnStates,
 };
+pub use graph::{GroupPeople, GroupPerson, InheritedReading, ReadingGroup, ReadingHealth, TeamsReader};
 pub use guard::normalized;
 pub use run::run;
 pub use secret::ConnectorSecret;

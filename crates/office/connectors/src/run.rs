@@ -96,7 +96,7 @@ pub async fn run(
 
 /// Suspends `work` while there is no lease. A delivery has several steps (DNS, connection, login), and the process may have been
 /// paused between two of them, so the lease is checked at each wake-up.
-async fn with_lease<T>(has_lease: impl Fn() -> bool, work: impl Future<Output = T>) -> T {
+pub(crate) async fn with_lease<T>(has_lease: impl Fn() -> bool, work: impl Future<Output = T>) -> T {
     let mut work = pin!(work);
     loop {
         let step = poll_fn(|context| match has_lease() {

@@ -62,6 +62,13 @@ pub enum ConnectorTarget {
     Http(HttpSettings),
 }
 
+impl ConnectorSettings {
+    /// Returns whether the connector reads Teams.
+    pub fn reads(&self) -> bool {
+        matches!(&self.target, ConnectorTarget::Graph(graph) if graph.read)
+    }
+}
+
 /// CloudEvents with a signature.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -94,6 +101,9 @@ pub struct GraphSettings {
     /// The time for which a state remains if this server fails. It is renewed before.
     #[serde(default = "expiration_minutes")]
     pub expiration_minutes: u64,
+    /// Whether a call, a meeting or a presentation in Teams becomes a source of the user's status.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub read: bool,
     #[serde(default = "graph_url")]
     pub url: String,
     #[serde(default = "login_url")]

@@ -67,6 +67,7 @@ const KINDS: [(&str, &[&str]); 3] = [
             "user",
             "statuses",
             "expiration_minutes",
+            "read",
             "url",
             "login_url",
         ],
@@ -125,6 +126,10 @@ impl StoredConnector {
             matches!(author, Author::Operator) && before.is_none_or(|before| before.by_operator);
         let mut stored = StoredConnector { settings, by_operator };
         let typed = stored.settings()?;
+        // Release 0.4.0 does not run a connector that has this field, whatever its value.
+        if !typed.reads() {
+            stored.settings.remove("read");
+        }
         if let (Some(kept), Some(before)) = (kept, before)
             && before.settings().is_ok_and(|before| !sends_secrets_to_the_same(&before, &typed))
         {
@@ -374,6 +379,19 @@ mod tests {
         let stored = set(&complete, None).ok().unwrap();
         assert!(set(&graph("https://login.test"), Some(&stored)).is_ok());
         assert!(refusal(&graph("https://evil.test"), Some(&stored)).contains("send `secret` again"));
+    }
+
+    #[test]
+    fn a_connector_that_does_not_read_is_stored_as_the_previous_release_knows_it() {
+        for (read, is_stored) in [(json!(true), true), (json!(false), false), (json!(null), false)] {
+            let sent =
+                json!({ "kind": "graph", "tenant": "a.test", "client_id": "1", "secret": "s", "read": read });
+
+            let stored = set(&sent, None).ok().unwrap();
+
+            assert_eq!(stored.settings.contains_key("read"), is_stored);
+            assert_eq!(stored.settings().unwrap().reads(), is_stored);
+        }
     }
 
     #[test]

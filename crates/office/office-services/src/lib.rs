@@ -141,7 +141,8 @@ impl Office for ManagerOffice {
     }
 
     fn jobs(&self, group: Group, slots: &SlotTable, driver: mpsc::Sender<DriverInput>) -> Box<dyn GroupJobs> {
-        Box::new(OfficeJobs::new(group, slots, self.pbx_hubs(), driver))
+        let catalogue = self.started().catalogue.clone();
+        Box::new(OfficeJobs::new(group, slots, self.pbx_hubs(), catalogue, driver))
     }
 
     fn work(&self) -> BoxFuture<'_, Vec<Work>> {

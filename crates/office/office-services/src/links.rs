@@ -7,3 +7,4 @@ pub mod jobs;
 pub mod pbx_client;
 pub mod pbxs;
 pub mod requests;
+mod teams;

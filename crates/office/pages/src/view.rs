@@ -116,6 +116,7 @@ pub fn source_label(source: &str) -> String {
         _ if source == "feature-code" => t("source-code"),
         _ if source == "ctl" => t("source-ctl"),
         _ if source == "icalendar" => t("source-calendar"),
+        _ if source.starts_with("vedette-teams:") => return "Microsoft Teams".to_owned(),
         _ if is_observed_call(source) => t("source-call"),
         _ if SourceOrigin::of_source(source) == SourceOrigin::Pbx => t("source-pbx"),
         _ => return source.to_owned(),

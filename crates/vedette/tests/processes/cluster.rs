@@ -117,6 +117,13 @@ impl Cluster {
         Cluster::start_with(None, 1, also)
     }
 
+    /// Starts a cluster whose connectors may reach this machine.
+    pub fn start_with_local_connectors(groups: u32) -> Cluster {
+        let mut cluster = Cluster::prepare(None, groups, "", MANAGERS);
+        cluster.manager_keys += "connector_networks = [\"127.0.0.1/32\"]\n";
+        cluster.start_first_site()
+    }
+
     /// Starts a cluster in which three managers hold each group.
     pub fn start_with_copies() -> Cluster {
         let turn = MANY_GROUPS.lock().unwrap_or_else(PoisonError::into_inner);

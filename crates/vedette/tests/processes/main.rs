@@ -17,6 +17,7 @@ mod sites;
 mod splits;
 mod support;
 mod survivor;
+mod teams;
 mod traces;
 mod verdicts;
 

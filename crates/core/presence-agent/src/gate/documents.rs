@@ -15,6 +15,7 @@ use presence::format::pidf::{Document, DocumentLimits};
 use presence::package::{self, EventState, Package, Relation};
 use presence::policy::Permissions;
 use presence::position::Position;
+use presence::status::Status;
 use presence::time::Timestamp;
 use sip::Instant;
 
@@ -195,6 +196,17 @@ pub(super) fn sphere(key: &PresentityKey, presentity: &Presentity) -> Option<Str
     let composed =
         compose(View::Watcher, key, package::presence(), None, Some(presentity), &Options::default());
     Document::parse(&composed.document, &DocumentLimits::COMPOSED).ok()?.sphere()
+}
+
+/// Returns the status that a presentity would have without the sources whose names have a prefix.
+pub(super) fn status_without(key: &PresentityKey, presentity: &Presentity, prefix: &str) -> Status {
+    let entity = key.uri();
+    let scopes = scopes_of(presentity);
+    let mut contributions = contributions(presentity, &scopes);
+    contributions.retain(|(_, contribution)| !contribution.scope.starts_with(prefix));
+    let is_reachable = presentity.is_reachable();
+    let event_state = EventState { entity: &entity, contributions, is_reachable, ..EventState::default() };
+    package::presence().compose(View::Watcher, &event_state).status
 }
 
 /// Returns the calls of a presentity with all that is known about them.

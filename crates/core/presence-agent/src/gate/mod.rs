@@ -22,6 +22,7 @@ use presence::compositor::{Composed, View};
 use presence::format::dialog_info::{self, Selector};
 use presence::package::{self, Package};
 use presence::policy::Handling;
+use presence::status::Status;
 use presence::time::Timestamp;
 use rules::{Permit, Rules, Sight};
 use sip::Instant;
@@ -259,6 +260,13 @@ impl Gate<'_> {
             }
             _ => self.show(Reader::User(watcher), presentity, package),
         }
+    }
+
+    /// Returns the status for a connector without the sources whose names have a prefix; `None` if there is no such source.
+    pub fn status_without(&self, key: &PresentityKey, prefix: &str) -> Option<Status> {
+        let presentity = self.shard.presentity(key)?;
+        let has_source = presentity.sources.keys().any(|name| name.starts_with(prefix));
+        has_source.then(|| documents::status_without(key, presentity, prefix))
     }
 
     /// Returns the document that a peer has sent for one watcher, in the form of this service. An empty document is a user who is offline.

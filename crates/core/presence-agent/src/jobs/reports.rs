@@ -23,7 +23,7 @@ use super::{Job, JobOutput, Next};
 use crate::context::{AgentOutput, Context};
 use crate::gate::Reader;
 use crate::shard::Presentity;
-use crate::values::jobs::{ConnectorReport, Room};
+use crate::values::jobs::{ConnectorReport, Room, TEAMS_SOURCE};
 
 #[derive(Debug, Default)]
 pub(super) struct Reports {
@@ -280,6 +280,7 @@ fn report(
         email: cx.env.tenancy.reported_email(key.as_str()),
         former_emails,
         calls: cx.gate.calls_for_connector(&key, &shown),
+        status_without_teams: cx.gate.status_without(&key, TEAMS_SOURCE).unwrap_or(shown.status),
         presentity: key,
         status: shown.status,
         note: shown.notes.first().cloned(),

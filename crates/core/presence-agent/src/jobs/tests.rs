@@ -282,6 +282,20 @@ fn a_connector_gets_the_newest_states_of_its_domains_when_it_has_room() {
 }
 
 #[test]
+fn a_report_also_has_the_status_without_what_was_read_from_teams() {
+    let mut leader = Leader::start();
+    leader.connect(IDLE);
+    leader.set_source(ALICE, "vedette-teams:teams", Some(Status::OnThePhone));
+
+    for own in [Status::Away, Status::OnThePhone] {
+        leader.set_source(ALICE, "crm", Some(own));
+
+        let report = leader.reports.pop().unwrap();
+        assert_eq!((report.status, report.status_without_teams), (Status::OnThePhone, own));
+    }
+}
+
+#[test]
 fn nothing_is_reported_without_the_lease_or_after_the_term() {
     let mut leader = Leader::start();
     leader.connect(IDLE);

@@ -116,6 +116,8 @@ pub struct ConnectorReport {
     /// The mail addresses that the presentity has lost since its last report, and that no other person has.
     pub former_emails: Vec<String>,
     pub status: Status,
+    /// The status without the sources that were read from Teams, for the connectors that write there.
+    pub status_without_teams: Status,
     pub note: Option<String>,
     /// Without their other parties.
     pub calls: Vec<presence::call::LiveCall>,
@@ -212,6 +214,9 @@ pub struct RemoteHealth {
     /// The wanted subscriptions whose name the server does not know, such as the mailbox of a parking slot.
     pub absent: usize,
 }
+
+/// The prefix of the sources that connectors read from Teams.
+pub const TEAMS_SOURCE: &str = "vedette-teams:";
 
 /// The prefixes of the sources that have the state at a PBX.
 pub(crate) const BY_SIP: &str = "vedette-pbx:";

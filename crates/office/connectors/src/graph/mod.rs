@@ -5,27 +5,49 @@
 //!
 //! The application needs the permissions `Presence.ReadWrite.All` and, to find users by their principal name,
 //! `User.Read.All`, both as application permissions.
+//!
+//! With `read` the connector also polls what its users do in Teams.
+//!
+//! | file | what | |
+//! |---|---|---|
+//! | `session` | the sessions that are written | pure |
+//! | `presences` | the answer to a poll | pure |
+//! | `echoes` | which presence is only a session of this connector | pure |
+//! | `readings` | when users are polled, and which sources they must have | pure |
+//! | `reader` | the task that polls | |
+//! | `login` | the token | |
 
+mod echoes;
 mod login;
+mod presences;
+mod reader;
+mod readings;
 mod session;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use echoes::{Activity, Echoes, Pair};
 use http_client::Bytes;
 use http_client::header::{AUTHORIZATION, CONTENT_TYPE};
 use http_client::http::{Method, Request, StatusCode, Uri};
 use jiff::Timestamp as Date;
 use login::Login;
 use parking_lot::Mutex;
+use placement::PresentityKey;
 use presence::status::Status;
+use presence::time::Timestamp;
+use presences::Presences;
+pub use reader::{GroupPeople, GroupPerson, ReadingGroup, ReadingHealth, TeamsReader};
+pub use readings::InheritedReading;
 use serde_json::{Value, json};
 use session::Session;
 use tokio::time::Instant;
 
 use crate::deliveries::{Delivery, DeliveryResult};
-use crate::guard::{GuardedClient, Reply};
+use crate::guard::{GuardedClient, Reply, RequestLimits};
 use crate::settings::{Flaw, GraphSettings};
+use crate::state::ReportedState;
 use crate::template::{NO_EMAIL, Template, Values};
 use crate::{LIMITS, reply};
 
@@ -35,6 +57,11 @@ const MAX_USERS: usize = 100_000;
 const UNKNOWN: Duration = Duration::from_secs(600);
 /// Characters of an error code that a message contains.
 const MAX_CODE: usize = 64;
+/// A presence also has the user's status message and automatic reply, so the limit leaves 6 KiB for each.
+const POLL_LIMITS: RequestLimits = RequestLimits { timeout: Duration::from_secs(10), body: 4 << 20 };
+/// A session that is withheld during an activity in Teams is tried again after this time. The end of the activity causes a delivery
+/// too, but only if it changes the user's source.
+const WITHHELD: Duration = Duration::from_secs(60);
 
 pub struct Graph {
     login: Login,
@@ -47,6 +74,9 @@ pub struct Graph {
     renews_available: bool,
     expiration: Duration,
     users: Mutex<BTreeMap<String, User>>,
+    /// Whether the connector also reads. Otherwise `echoes` stays empty.
+    pub reads: bool,
+    echoes: Mutex<Echoes>,
 }
 
 #[derive(Clone)]
@@ -84,6 +114,8 @@ impl Graph {
             renews_available: !settings.statuses.is_empty(),
             expiration: Duration::from_secs(60 * minutes),
             users: Mutex::default(),
+            reads: settings.read,
+            echoes: Mutex::default(),
         })
     }
 
@@ -113,6 +145,10 @@ impl Graph {
         let user = self.user.plain(&Values::new(state, &key, state.status.name()));
         let id = self.object_id(&user, client).await?.ok_or_else(unknown)?;
 
+        let is_withheld = Pair::of(session)
+            .filter(|_| self.reads)
+            .is_some_and(|pair| !self.echoes.lock().begin_write(&id, pair, self.expiration, Instant::now()));
+        let session = if is_withheld { Session::None } else { session };
         let is_brief = state.status == Status::Available && !self.renews_available;
         let (action, body) = match session {
             Session::Set { availability, activity } => {
@@ -129,29 +165,92 @@ impl Graph {
             Session::None => ("clearPresence", json!({ "sessionId": self.application })),
         };
         let path = format!("/users/{id}/presence/{action}");
-        let reply = self.send(Method::POST, &path, Some(&body), client).await?;
+        let reply = self.send(Method::POST, &path, Some(&body), LIMITS, client).await?;
         match (reply.status, session) {
+            (status, _) if status.is_success() => {}
             // There is no session.
-            (StatusCode::NOT_FOUND, Session::None) => return Ok(DeliveryResult::Delivered { renew: None }),
+            (StatusCode::NOT_FOUND, Session::None) => {}
             // The id may be that of a deleted user; the repeat looks it up again.
-            (StatusCode::NOT_FOUND, Session::Set { .. }) => drop(self.users.lock().remove(&user)),
+            (StatusCode::NOT_FOUND, Session::Set { .. }) => {
+                self.users.lock().remove(&user);
+                return Err(result(&reply));
+            }
             (StatusCode::BAD_REQUEST, _) => {
                 return Err(DeliveryResult::Rejected { reason: reason(&reply) });
             }
-            _ => {}
+            _ => return Err(result(&reply)),
         }
-        Ok(match result(&reply) {
-            DeliveryResult::Delivered { .. } => {
-                DeliveryResult::Delivered { renew: session.renewal(self.expiration).filter(|_| !is_brief) }
-            }
-            failure => failure,
-        })
+        self.echoes.lock().end_write(&id, Pair::of(session), Instant::now());
+        let renew = if is_withheld { Some(WITHHELD) } else { session.renewal(self.expiration) };
+        Ok(DeliveryResult::Delivered { renew: renew.filter(|_| !is_brief) })
     }
 
-    /// Returns the object id of a user; `None` if there is none.
+    /// Returns the address and the principal name of a person; `None` if the name needs a mail address that the person lacks.
+    fn principal_name(&self, person: GroupPerson) -> Option<(PresentityKey, String)> {
+        let GroupPerson { address, name, email } = person;
+        let state = ReportedState {
+            presentity: address.uri(),
+            name,
+            email,
+            former_emails: Vec::new(),
+            status: Status::Available,
+            note: None,
+            calls: Vec::new(),
+            position: String::new(),
+            at: Timestamp::default(),
+            origin: None,
+        };
+        if self.user.lacks_email(&state) {
+            return None;
+        }
+        let user = self.user.plain(&Values::new(&state, &address, state.status.name()));
+        Some((address, user))
+    }
+
+    /// Returns the presences of at most [`readings::MAX_IDS`] users. The failure is `Rejected` if the ids may be its cause.
+    async fn presences(&self, ids: Vec<&str>, client: &GuardedClient) -> Result<Presences, DeliveryResult> {
+        let path = "/communications/getPresencesByUserId";
+        let reply = self.send(Method::POST, path, Some(&json!({ "ids": ids })), POLL_LIMITS, client).await?;
+        let refused = |reason: String| DeliveryResult::Refused { reason, retry_after: None };
+        match reply.status {
+            status if status.is_success() => {
+                let body = reply.body.map_err(|failure| refused(failure.to_string()))?;
+                presences::parse(&body).ok_or_else(|| refused("the answer is no list of presences".into()))
+            }
+            StatusCode::NOT_FOUND | StatusCode::BAD_REQUEST => {
+                Err(DeliveryResult::Rejected { reason: reason(&reply) })
+            }
+            _ => Err(result(&reply)),
+        }
+    }
+
+    /// Returns the status for what Graph shows of a user, unless that may be a session of this connector.
+    fn status_in_teams(
+        &self,
+        id: &str,
+        shown: Option<Activity>,
+        may_have_session: bool,
+        now: Instant,
+    ) -> Option<Status> {
+        let mut echoes = self.echoes.lock();
+        if may_have_session {
+            for pair in self.shown.iter().filter_map(|status| Pair::of(Session::of(*status))) {
+                echoes.suspect(id, pair, now);
+            }
+        }
+        echoes.read(id, shown, now).map(Activity::status)
+    }
+
+    /// Returns the object id of a user as the directory has it now.
+    async fn look_up(&self, user: &str, client: &GuardedClient) -> Result<Option<String>, DeliveryResult> {
+        self.users.lock().remove(user);
+        self.object_id(user, client).await
+    }
+
+    /// Returns the object id of a user in lower case; `None` if there is none.
     async fn object_id(&self, user: &str, client: &GuardedClient) -> Result<Option<String>, DeliveryResult> {
         if is_object_id(user) {
-            return Ok(Some(user.to_owned()));
+            return Ok(Some(user.to_ascii_lowercase()));
         }
         // Each principal name has a domain. Without it `..` would lead to another resource.
         if !user.contains('@') {
@@ -165,10 +264,10 @@ impl Graph {
         let mut path = "/users/".to_owned();
         settings::percent_encode(user, &mut path);
         path.push_str("?$select=id");
-        let reply = self.send(Method::GET, &path, None, client).await?;
+        let reply = self.send(Method::GET, &path, None, LIMITS, client).await?;
         let id = match reply.status {
             status if status.is_success() => {
-                let id = json(&reply).and_then(|json| json["id"].as_str().map(str::to_owned));
+                let id = json(&reply).and_then(|json| json["id"].as_str().map(str::to_ascii_lowercase));
                 let bad = || DeliveryResult::Refused {
                     reason: "the user's record has no object id".into(),
                     retry_after: None,
@@ -194,6 +293,7 @@ impl Graph {
         method: Method,
         path: &str,
         body: Option<&Value>,
+        limits: RequestLimits,
         client: &GuardedClient,
     ) -> Result<Reply, DeliveryResult> {
         let uri: Uri = format!("{}{path}", self.url).parse().expect("the path is encoded");
@@ -207,7 +307,7 @@ impl Graph {
                 .header(CONTENT_TYPE, "application/json")
                 .body(Bytes::from(body.map(Value::to_string).unwrap_or_default()))
                 .expect("each part is valid");
-            let reply = client.send(request, LIMITS).await?;
+            let reply = client.send(request, limits).await?;
             if reply.status != StatusCode::UNAUTHORIZED || refused.is_some() {
                 return Ok(reply);
             }
@@ -230,8 +330,10 @@ fn code(reply: &Reply) -> Option<String> {
     json(reply)?["error"]["code"].as_str().map(printable)
 }
 
+/// Returns `None` for a long body, which only a poll reads: its values could take many times its size.
 fn json(reply: &Reply) -> Option<Value> {
-    serde_json::from_slice(reply.body.as_ref().ok().map(Bytes::as_ref)?).ok()
+    let body = reply.body.as_ref().ok().filter(|body| body.len() <= LIMITS.body)?;
+    serde_json::from_slice(body).ok()
 }
 
 fn printable(code: &str) -> String {

@@ -4,6 +4,7 @@ mod graph;
 mod guard;
 mod proxy;
 mod server;
+mod teams;
 mod webhook;
 
 use std::collections::BTreeMap;

@@ -61,6 +61,9 @@ struct ConnectorFields {
     /// Of `graph`.
     #[schema(default = 15)]
     expiration_minutes: Option<u32>,
+    /// Of `graph`: calls, meetings and presentations in Teams light the lamps.
+    #[schema(default = false)]
+    read: Option<bool>,
     /// Of `graph`.
     login_url: Option<String>,
     /// Of `http`.

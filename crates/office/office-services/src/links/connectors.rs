@@ -1,4 +1,4 @@
-//! The tasks that deliver the reports of one group to connectors (crate `connectors`), and that read its calendars.
+//! The tasks that deliver the reports of one group to connectors (crate `connectors`), and that read its calendars and Teams.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,6 +16,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use crate::links::calendars::read_calendar;
 use crate::links::integrations::{IntegrationEntries, Integrations};
 use crate::links::requests::Delivered;
+use crate::links::teams::{Reading, TeamsLink};
 
 /// The link of one group. Pass [`Self::inputs`] to the agent whenever all its outputs are performed.
 pub struct ConnectorLink {
@@ -26,6 +27,7 @@ pub struct ConnectorLink {
     term: Option<u64>,
     /// By name. Empty unless this manager leads.
     running: BTreeMap<String, Running>,
+    pub teams: TeamsLink,
 }
 
 struct Running {
@@ -37,6 +39,8 @@ struct Running {
     room: Room,
     /// The states that wait in the agent.
     in_agent: usize,
+    is_teams: bool,
+    reading: Option<Reading>,
     _stops: DropGuard,
 }
 
@@ -44,13 +48,14 @@ struct Running {
 const QUEUE: usize = 256;
 
 impl ConnectorLink {
-    pub fn new(group: Group, integrations: Integrations) -> ConnectorLink {
+    pub fn new(group: Group, integrations: Integrations, teams: TeamsLink) -> ConnectorLink {
         ConnectorLink {
             group,
             changes: integrations.changes(),
             integrations,
             term: None,
             running: BTreeMap::new(),
+            teams,
         }
     }
 
@@ -60,6 +65,7 @@ impl ConnectorLink {
             JobOutput::Term(term) => {
                 self.term = term;
                 self.running.clear();
+                self.teams.begin_term();
                 self.changes.mark_changed();
             }
             JobOutput::ReadCalendar(order) => {
@@ -74,8 +80,11 @@ impl ConnectorLink {
                 };
                 runtime::spawn(read_calendar(client, order, driver.clone()));
             }
-            JobOutput::Report { connector, report } => {
+            JobOutput::Report { connector, mut report } => {
                 if let Some(running) = self.running.get_mut(&connector) {
+                    if running.is_teams {
+                        report.status = report.status_without_teams;
+                    }
                     running.room.reports = running.room.reports.saturating_sub(1);
                     // The agent keeps to the room.
                     let _ = running.states.try_send(state(report));
@@ -112,12 +121,16 @@ impl ConnectorLink {
             let Description { waiting, in_progress, last_delivery, last_failure, outcomes, .. } =
                 running.description.borrow().clone();
             let last = last_delivery.map_or(Timestamp(0), |at| Timestamp(at.0));
-            Delivered {
+            let mut delivered = Delivered {
                 waiting: running.in_agent + running.queued() + waiting + in_progress,
                 last,
                 failure: last_failure,
                 health: health(&outcomes, last),
+            };
+            if let Some(reading) = &running.reading {
+                reading.add_health(&mut delivered);
             }
+            delivered
         };
         self.running.iter().map(|(name, running)| (name.clone(), delivered(running))).collect()
     }
@@ -126,10 +139,13 @@ impl ConnectorLink {
     fn follow_connectors(&mut self, term: u64, inputs: &mut Vec<JobInput>) {
         let entries = self.changes.borrow_and_update().clone();
         self.running.retain(|name, running| {
-            let is_same =
-                entries.connectors.get(name).is_some_and(|entry| entry.document == running.document);
+            let entry = entries.connectors.get(name);
+            let is_same = entry.is_some_and(|entry| entry.document == running.document);
             if !is_same {
                 inputs.push(JobInput::RemoveConnector(name.clone()));
+                if let Some(reading) = running.reading.take() {
+                    self.teams.end(reading, entry.and_then(|entry| entry.runnable.as_ref().ok()));
+                }
             }
             is_same
         });
@@ -141,8 +157,13 @@ impl ConnectorLink {
                     name: name.clone(),
                     domains: connector.domains().to_vec(),
                 });
-                let running =
-                    Running::start(connector.clone(), entry.document.clone(), self.group.clone(), term);
+                let running = Running::start(
+                    connector.clone(),
+                    entry.document.clone(),
+                    self.group.clone(),
+                    term,
+                    &self.teams,
+                );
                 self.running.insert(name.clone(), running);
             }
         }
@@ -150,7 +171,7 @@ impl ConnectorLink {
 }
 
 impl Running {
-    fn start(connector: Connector, document: Bytes, group: Group, term: u64) -> Running {
+    fn start(connector: Connector, document: Bytes, group: Group, term: u64, teams: &TeamsLink) -> Running {
         let (states, received) = mpsc::channel(QUEUE);
         let (descriptions, description) = watch::channel(Description::default());
         let stop = CancellationToken::new();
@@ -159,6 +180,8 @@ impl Running {
         let clock = move || Timestamp(clocks.wall_time()).date();
         let has_lease = move || group.leads_with_lease(term);
         let connector = connector.with_descriptions(descriptions).with_clock(clock);
+        let is_teams = connector.is_teams();
+        let reading = teams.start(&connector, term);
         runtime::spawn(connectors::run(connector, received, has_lease, stop.clone()));
         Running {
             document,
@@ -167,6 +190,8 @@ impl Running {
             description,
             room: Room::default(),
             in_agent: 0,
+            is_teams,
+            reading,
             _stops: stop.drop_guard(),
         }
     }
@@ -194,8 +219,19 @@ fn health(outcomes: &Outcomes, last_delivery: Timestamp) -> Health {
 }
 
 fn state(report: ConnectorReport) -> ReportedState {
-    let ConnectorReport { presentity, name, email, former_emails, status, note, calls, position, at, origin } =
-        report;
+    let ConnectorReport {
+        presentity,
+        name,
+        email,
+        former_emails,
+        status,
+        note,
+        calls,
+        position,
+        at,
+        origin,
+        ..
+    } = report;
     ReportedState {
         presentity: presentity.uri(),
         name,

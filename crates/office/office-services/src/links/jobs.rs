@@ -7,16 +7,18 @@ use cluster::Group;
 use futures_util::StreamExt;
 use futures_util::stream::BoxStream;
 use placement::SlotTable;
+use presence_agent::api::CatalogueState;
 use presence_agent::jobs::{JobInput, JobOutput};
 use presence_agent::{Agent, driver};
 use subscription_manager::office::{DriverInput, GroupJobs};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::WatchStream;
 
 use crate::links::connectors::ConnectorLink;
 use crate::links::integrations::Integrations;
 use crate::links::pbxs::{PbxHubs, PbxLink};
 use crate::links::requests::JobRequest;
+use crate::links::teams::TeamsLink;
 
 pub struct OfficeJobs {
     integrations: Integrations,
@@ -30,11 +32,13 @@ impl OfficeJobs {
         group: Group,
         slots: &SlotTable,
         hubs: PbxHubs,
+        catalogue: watch::Receiver<Option<CatalogueState>>,
         driver: mpsc::Sender<DriverInput>,
     ) -> OfficeJobs {
         let integrations = hubs.integrations.clone();
+        let teams = TeamsLink::new(group.clone(), slots, catalogue, driver.clone());
         OfficeJobs {
-            connectors: ConnectorLink::new(group.clone(), integrations.clone()),
+            connectors: ConnectorLink::new(group.clone(), integrations.clone(), teams),
             pbxs: PbxLink::new(group, slots, hubs, driver.clone()),
             integrations,
             driver,
@@ -69,6 +73,7 @@ impl GroupJobs for OfficeJobs {
     }
 
     fn set_slots(&mut self, slots: &SlotTable) {
+        self.connectors.teams.set_slots(slots);
         self.pbxs.set_slots(slots);
     }
 

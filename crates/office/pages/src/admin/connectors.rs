@@ -9,7 +9,7 @@ use http_api::json::{self, DefinedIn};
 use serde_json::Value;
 
 use super::form::{Done, Form, Outcome, answer};
-use super::settings::Kind::{self, Json, List, Secret, Statuses, Text};
+use super::settings::Kind::{self, Flag, Json, List, Secret, Statuses, Text};
 use super::settings::{Section, Setting, Settings, changed, setting};
 use super::{Editor, Visit, missing, taken};
 use crate::frame::Frame;
@@ -37,6 +37,7 @@ static KINDS: [(&str, &str, &[Setting]); 3] = [
             setting("secret", "Secret of the application", "", Secret),
             setting("user", "User principal name", "such as {email}; {user}@{domain} by default", Text),
             setting("statuses", "Statuses that Teams shows", "none for the usual ones", Statuses),
+            setting("read", "Calls, meetings and presentations in Teams light the lamps", "", Flag),
             DOMAINS,
         ],
     ),

@@ -246,6 +246,7 @@ const CONNECTOR: &[Setting] = rows! {
     "user": Text, personal();
     "statuses": Any;
     "expiration_minutes": Count;
+    "read": Switch;
     "method": Text;
     "headers": Any, secret();
     "json": Any, secret();
