@@ -39,7 +39,9 @@ pub use deliveries::{
     Deliveries, DeliveriesFull, Delivery, DeliveryCounts, DeliveryResult, DeliveryRules, Description,
     Outcomes, OwnStates,
 };
-pub use graph::{GroupPeople, GroupPerson, InheritedReading, ReadingGroup, ReadingHealth, TeamsReader};
+pub use graph::{
+    GroupPeople, GroupPerson, InheritedReading, ReadingGroup, ReadingHealth, TEAMS_LAG, TeamsReader,
+};
 pub use guard::normalized;
 pub use run::run;
 pub use secret::ConnectorSecret;

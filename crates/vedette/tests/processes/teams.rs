@@ -56,18 +56,21 @@ fn teams_lights_the_lamp_and_gets_only_what_happens_elsewhere() {
 #[test]
 fn the_next_leader_keeps_the_lamp_of_a_call_in_teams_and_ends_it() {
     let (mut cluster, graph, lamp) = start(1);
+    until("a status", || !cluster.ctl(&["publish", "carol@vedette.test", "on-the-phone"]).is_null());
+    until("the echo of that call", || graph.state().shown("carol") == "InACall");
     graph.state().set_activity("alice", "InACall");
     lamp.notified_of(LIT);
     let position = source(&cluster, "alice")["position"].clone();
 
     cluster.kill(cluster.leader());
-    let polls = graph.state().polls;
-    until("the next leader to poll twice", || graph.state().polls > polls + 1);
+    graph.state().set_activity("dave", "InACall");
+    until("a call that began without a leader", || !source(&cluster, "dave").is_null());
 
     assert!(position.is_string() && source(&cluster, "alice")["position"] == position, "it is stored once");
     graph.state().set_activity("alice", "Available");
     lamp.notified_of(DARK);
-    assert_eq!(graph.state().written, []);
+    assert_eq!(source(&cluster, "carol"), Value::Null);
+    assert!(graph.state().written.iter().all(|(user, _)| user == "carol"));
 }
 
 /// Also returns a phone with a key for alice. All users have been polled.

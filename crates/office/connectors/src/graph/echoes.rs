@@ -13,7 +13,7 @@ use super::MAX_USERS;
 use super::session::Session;
 
 /// The longest time after the end of a session at which its echo is expected to begin.
-const MAX_LAG: Duration = Duration::from_secs(300);
+pub const MAX_LAG: Duration = Duration::from_secs(300);
 /// An activity that Graph has not confirmed for this time is forgotten.
 const MAX_AGE: Duration = Duration::from_secs(600);
 

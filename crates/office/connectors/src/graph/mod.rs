@@ -27,6 +27,7 @@ mod session;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+pub use echoes::MAX_LAG as TEAMS_LAG;
 use echoes::{Activity, Echoes, Pair};
 use http_client::Bytes;
 use http_client::header::{AUTHORIZATION, CONTENT_TYPE};

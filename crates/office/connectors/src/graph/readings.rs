@@ -44,7 +44,7 @@ pub struct Readings {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InheritedReading {
     Nothing,
-    /// The user had a status, so Graph may show a session of this connector.
+    /// The user is in a call or may just have been, so Graph may show a session of this connector.
     Session,
     /// A source with this status and remaining lifetime.
     Source(Status, Duration),

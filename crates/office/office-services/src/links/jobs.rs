@@ -78,6 +78,7 @@ impl GroupJobs for OfficeJobs {
     }
 
     fn show_gauges(&mut self) {
+        self.connectors.teams.sample_log();
         self.pbxs.show_gauges();
     }
 }

@@ -2,15 +2,18 @@
 //!
 //! A source is an ordinary write of the API, so the agent needs no job for it.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use catalogue::{PeopleQuery, Tenancy};
 use cluster::Group;
-use connectors::{Connector, GroupPeople, GroupPerson, InheritedReading, ReadingGroup, ReadingHealth};
-use document_kinds::DocumentKind;
+use connectors::{
+    Connector, GroupPeople, GroupPerson, InheritedReading, ReadingGroup, ReadingHealth, TEAMS_LAG,
+};
 use futures_util::future::BoxFuture;
 use placement::{GroupId, PresentityKey, Slot, SlotTable};
 use presence::document_summary::summarize;
+use presence::position::Position;
 use presence::status::Status;
 use presence_agent::api::{ApiReply, ApiRequest, CatalogueState, SetSource, SourceState, Write};
 use presence_agent::jobs::TEAMS_SOURCE;
@@ -28,6 +31,8 @@ use crate::links::requests::Delivered;
 const LATE_WRITES: Duration = Duration::from_secs(4);
 /// The shortest time between two reads of the people. The catalogue also changes with each log-in.
 const PEOPLE_INTERVAL: Duration = Duration::from_secs(10);
+/// The time between two samples of the log.
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Starts the readers of one group.
 pub struct TeamsLink {
@@ -37,6 +42,9 @@ pub struct TeamsLink {
     driver: mpsc::Sender<DriverInput>,
     /// No new reader begins before this time.
     next_start: Instant,
+    /// The last applied entry at some times, back to the first sample that is older than [`TEAMS_LAG`]. The end of a call has a position
+    /// but no time, and a new leader must know whether Graph may still show that call.
+    samples: VecDeque<(Instant, u64)>,
 }
 
 /// A running reader. Dropping it stops the reader, and leaves its sources to the next one.
@@ -57,6 +65,8 @@ struct ReadGroup {
     catalogue: watch::Receiver<Option<CatalogueState>>,
     driver: mpsc::Sender<DriverInput>,
     people_read_at: Option<Instant>,
+    /// Graph has caught up with the changes up to this position.
+    settled: Position,
 }
 
 impl TeamsLink {
@@ -72,6 +82,7 @@ impl TeamsLink {
             catalogue,
             driver,
             next_start: Instant::now(),
+            samples: VecDeque::new(),
         }
     }
 
@@ -83,10 +94,21 @@ impl TeamsLink {
         self.slots.send_replace(slots.clone());
     }
 
+    /// Call it regularly, also at a follower.
+    pub fn sample_log(&mut self) {
+        if self.samples.back().is_none_or(|(at, _)| at.elapsed() >= SAMPLE_INTERVAL) {
+            self.samples.push_back((Instant::now(), self.group.status().applied));
+        }
+        while self.samples.get(1).is_some_and(|(at, _)| at.elapsed() >= TEAMS_LAG) {
+            self.samples.pop_front();
+        }
+    }
+
     /// Returns `None` unless the connector reads Teams.
     pub fn start(&self, connector: &Connector, term: u64) -> Option<Reading> {
         let reader = connector.reader()?;
         let domains = connector.domains().to_vec();
+        let settled = self.samples.front().filter(|(at, _)| at.elapsed() >= TEAMS_LAG);
         let read_group = ReadGroup {
             id: self.group.id(),
             domains: domains.clone(),
@@ -95,6 +117,7 @@ impl TeamsLink {
             catalogue: self.catalogue.clone(),
             driver: self.driver.clone(),
             people_read_at: None,
+            settled: settled.map_or_else(Position::default, |(_, entry)| Position::last_of(*entry)),
         };
         let group = self.group.clone();
         let has_lease = Box::new(move || group.leads_with_lease(term));
@@ -179,10 +202,13 @@ impl ReadingGroup for ReadGroup {
                 let left = Duration::from_secs(source.seconds_left.unwrap_or_default().into());
                 return Some(InheritedReading::Source(status, left));
             }
-            // No connector gets the status of a user without this mark.
-            let request = ApiRequest::Document(user, DocumentKind::Reported);
-            let ApiReply::Document(mark, _) = self.call(request).await? else { return None };
-            Some(if mark.is_empty() { InheritedReading::Nothing } else { InheritedReading::Session })
+            let ApiReply::State(state) = self.call(ApiRequest::State(user.clone())).await? else {
+                return None;
+            };
+            let ApiReply::History(history) = self.call(ApiRequest::History(user)).await? else { return None };
+            let changes = history.iter().map(|change| (change.position, &*change.event.source));
+            let has_session = may_show_session(state.status, state.position, changes, self.settled);
+            Some(if has_session { InheritedReading::Session } else { InheritedReading::Nothing })
         })
     }
 
@@ -232,5 +258,46 @@ impl ReadGroup {
         let (reply, answer) = oneshot::channel();
         self.driver.send(DriverInput::Api(request, reply)).await.ok()?;
         answer.await.ok()
+    }
+}
+
+/// Returns whether Graph may show a call or do not disturb that was written for a user without a source from Teams. `last_change` is the
+/// position of the user's state, and `history` has the recorded changes with their sources, the oldest first.
+fn may_show_session<'a>(
+    status: Status,
+    last_change: Position,
+    history: impl Iterator<Item = (Position, &'a str)>,
+    settled: Position,
+) -> bool {
+    if status <= Status::InConference {
+        return true;
+    }
+    let recent: Vec<_> = history.filter(|(position, _)| *position > settled).collect();
+    // The history lacks calls, so a change that it does not have may be the end of a call.
+    let is_unrecorded =
+        last_change > settled && recent.last().is_none_or(|(position, _)| *position != last_change);
+    is_unrecorded || recent.iter().any(|(_, source)| !source.starts_with(TEAMS_SOURCE))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_call_or_a_recent_change_outside_teams_may_have_an_echo() {
+        const TEAMS: &str = "vedette-teams:teams";
+        for (status, last_change, history, expected) in [
+            (Status::OnThePhone, 5, vec![], true),
+            (Status::Available, 5, vec![(5, "crm")], false),
+            (Status::Available, 12, vec![(5, "crm"), (12, TEAMS)], false),
+            (Status::Available, 12, vec![(11, "crm"), (12, TEAMS)], true),
+            (Status::Available, 13, vec![(12, TEAMS)], true),
+        ] {
+            let changes = history.iter().map(|(position, source)| (Position(*position), *source));
+
+            let may_show = may_show_session(status, Position(last_change), changes, Position(10));
+
+            assert_eq!(may_show, expected, "{history:?}");
+        }
     }
 }
