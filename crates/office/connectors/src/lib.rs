@@ -12,7 +12,7 @@
 //! | `graph` | Microsoft Graph, with its login, and the reading of Teams | |
 //! | `guard` | servers that a URL may lead to, and an HTTP client for such URLs | |
 //! | `stored` | connectors that came through the API, and their secrets | pure |
-//! | `run` | the task of a connector | |
+//! | `run`, `lease` | the task of a connector, which works only with the lease | |
 
 mod connector;
 mod connectors;
@@ -20,6 +20,7 @@ mod deliveries;
 mod graph;
 pub mod guard;
 mod http_service;
+mod lease;
 pub mod metrics;
 mod reply;
 mod run;

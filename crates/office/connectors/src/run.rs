@@ -1,10 +1,7 @@
 //! Runs a connector: receives states, sends requests, and waits.
 
-use std::future::poll_fn;
 use std::panic::AssertUnwindSafe;
-use std::pin::pin;
 use std::sync::Arc;
-use std::task::Poll;
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -12,17 +9,15 @@ use sip::Instant;
 use tls::LogLimit;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
-use tokio::time::{Instant as Clock, sleep, sleep_until};
+use tokio::time::{Instant as Clock, sleep_until};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
 use crate::connector::Connector;
 use crate::deliveries::{Deliveries, DeliveriesFull, Delivery, DeliveryResult};
+use crate::lease::with_lease;
 use crate::metrics::Published;
 use crate::state::ReportedState;
-
-/// The interval at which a suspended delivery checks the lease.
-const LEASE_CHECK: Duration = Duration::from_millis(50);
 
 /// By connector and reason.
 static REFUSALS: LogLimit<(String, String)> = LogLimit::new();
@@ -92,22 +87,6 @@ pub async fn run(
         }
     }
     requests.shutdown().await;
-}
-
-/// Suspends `work` while there is no lease. A delivery has several steps (DNS, connection, login), and the process may have been
-/// paused between two of them, so the lease is checked at each wake-up.
-pub(crate) async fn with_lease<T>(has_lease: impl Fn() -> bool, work: impl Future<Output = T>) -> T {
-    let mut work = pin!(work);
-    loop {
-        let step = poll_fn(|context| match has_lease() {
-            true => work.as_mut().poll(context).map(Some),
-            false => Poll::Ready(None),
-        });
-        match step.await {
-            Some(result) => return result,
-            None => sleep(LEASE_CHECK).await,
-        }
-    }
 }
 
 async fn deliver(connector: Arc<Connector>, delivery: Delivery) -> (Delivery, DeliveryResult) {

@@ -18,6 +18,7 @@ use super::presences::Presences;
 use super::readings::{Backoff, Change, InheritedReading, LIFETIME, Readings};
 use crate::deliveries::DeliveryResult;
 use crate::guard::GuardedClient;
+use crate::lease::with_lease;
 
 /// Requests to the group at a time.
 const GROUP_REQUESTS: usize = 64;
@@ -98,7 +99,7 @@ impl TeamsReader {
         health: watch::Sender<ReadingHealth>,
         retire: CancellationToken,
     ) -> BoxFuture<'static, ()> {
-        Box::pin(crate::run::with_lease(has_lease, async move {
+        Box::pin(with_lease(has_lease, async move {
             let mut rounds = Rounds {
                 reader: &self,
                 group,

@@ -345,7 +345,7 @@ mod tests {
     #[test]
     fn the_pause_doubles_with_each_failed_round_unless_graph_names_one() {
         let (mut backoff, mut now) = (Backoff::default(), Instant::now());
-        let mut pause = |retry_after: Option<u64>| {
+        let pause = |retry_after: Option<u64>| {
             for _ in 0..8 {
                 backoff.fail(String::new(), retry_after.map(Duration::from_secs), now);
             }
@@ -353,7 +353,7 @@ mod tests {
             (until - std::mem::replace(&mut now, until)).as_secs()
         };
 
-        assert_eq!([None, None, Some(300), None, None, None].map(&mut pause), [2, 4, 300, 16, 32, 60]);
+        assert_eq!([None, None, Some(300), None, None, None].map(pause), [2, 4, 300, 16, 32, 60]);
     }
 
     fn key(number: usize) -> PresentityKey {
