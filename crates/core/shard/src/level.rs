@@ -53,6 +53,8 @@ pub enum Capability {
     Merges,
     /// A stored PBX may share do not disturb, and read its queues.
     SharedStatus,
+    /// A stored connector can have the setting `read`.
+    TeamsReading,
 }
 
 impl Level {
@@ -92,7 +94,7 @@ impl Capability {
             RequestBranches | Rebalancing | DialogValues => Level::SECOND,
             Watches | CallRulesOnKeys | RemovablePublications | People | LateRefreshes => Level::THIRD,
             TwoClocks | Makers | Admissions | Catalogue => Level::FOURTH,
-            Flows | Merges | SharedStatus => Level::FIFTH,
+            Flows | Merges | SharedStatus | TeamsReading => Level::FIFTH,
         }
     }
 }

@@ -9,10 +9,10 @@
 //! | `state`, `template` | the values of a state, and their places in a request | pure |
 //! | `webhook`, `http_service` | the requests of these connectors | pure |
 //! | `reply`, `success` | what the status and the body of a response mean | pure |
-//! | `graph` | Microsoft Graph, with its login | |
+//! | `graph` | Microsoft Graph, with its login, and the reading of Teams | |
 //! | `guard` | servers that a URL may lead to, and an HTTP client for such URLs | |
 //! | `stored` | connectors that came through the API, and their secrets | pure |
-//! | `run` | the task of a connector | |
+//! | `run`, `lease` | the task of a connector, which works only with the lease | |
 
 mod connector;
 mod connectors;
@@ -20,6 +20,7 @@ mod deliveries;
 mod graph;
 pub mod guard;
 mod http_service;
+mod lease;
 pub mod metrics;
 mod reply;
 mod run;
@@ -38,6 +39,9 @@ pub use connectors::{BadConnectors, Connectors, NetworkAccess};
 pub use deliveries::{
     Deliveries, DeliveriesFull, Delivery, DeliveryCounts, DeliveryResult, DeliveryRules, Description,
     Outcomes, OwnStates,
+};
+pub use graph::{
+    GroupPeople, GroupPerson, InheritedReading, ReadingGroup, ReadingHealth, TEAMS_LAG, TeamsReader,
 };
 pub use guard::normalized;
 pub use run::run;
