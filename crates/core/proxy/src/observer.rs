@@ -15,6 +15,7 @@ mod report;
 mod sdp;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use call::{Call, CallKey, OtherParty};
@@ -84,8 +85,8 @@ impl Observer {
     }
 
     /// Handles a REGISTER of a phone, before its response.
-    pub fn register(&mut self, key: Key, request: &Message) {
-        self.phones.asked(key, request);
+    pub fn register(&mut self, key: Key, request: &Message, source: SocketAddr) {
+        self.phones.asked(key, request, source);
     }
 
     /// Handles the response to a REGISTER. `is_upstream`: the upstream keeps the binding, so managers must learn it.

@@ -1,6 +1,7 @@
 //! Which user a phone belongs to, learnt from the REGISTERs that pass.
 
 mod findings;
+mod refusals;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -46,6 +47,9 @@ pub struct Phones {
 struct OpenRegister {
     /// Each with whether it is removed. The response has the contacts of other phones too.
     contacts: Vec<(String, bool)>,
+    source: SocketAddr,
+    /// The hash of the nonce in its only digest.
+    nonce: Option<u64>,
     is_proxied: bool,
     outbound: Option<Box<str>>,
     realm: Option<Box<str>>,
@@ -89,6 +93,10 @@ struct Binding {
     /// The CSeq up to which all requests with this Call-ID have passed here, challenged ones too.
     seen: u32,
     flow: Flow,
+    /// The source of the REGISTER. Its responses may go to another port.
+    source: SocketAddr,
+    /// The hashes of the nonces in the last challenge since that REGISTER, while the binding has a vouch.
+    nonces: Vec<u64>,
     flow_state: FlowState,
     /// When the flow counts as dead, unless the phone answers or registers.
     dead_at: Option<Instant>,
@@ -136,7 +144,7 @@ impl Phones {
     }
 
     /// Handles a REGISTER.
-    pub fn asked(&mut self, key: Key, request: &Message) {
+    pub fn asked(&mut self, key: Key, request: &Message, source: SocketAddr) {
         let contacts = match request.contacts() {
             Ok(Contacts::List(contacts))
                 if contacts.iter().map(|contact| contact.uri.len() + 64).sum::<usize>()
@@ -157,6 +165,9 @@ impl Phones {
             key,
             OpenRegister {
                 contacts,
+                source,
+                nonce: digest::sole_credentials(request)
+                    .map(|digest| placement::hash(digest.nonce.as_bytes())),
                 is_proxied: is_proxied(request),
                 outbound: outbound_parameters(request),
                 realm: realm_of(request),
@@ -184,7 +195,7 @@ impl Phones {
 
     /// Handles the response to a REGISTER.
     pub fn answered(&mut self, key: Key, response: &Message, flow: &Flow, is_upstream: bool, now: Instant) {
-        let Some(status @ (200 | 401 | 407)) = response.status() else { return };
+        let Some(status @ (200 | 401 | 403 | 407)) = response.status() else { return };
         let asked = self.asked.remove(&key);
         let user = response.to().ok().and_then(|to| PresentityKey::of(to.uri));
         let (Some(asked), Some(user), Ok(granted)) = (asked, user, response.contacts()) else { return };
@@ -197,6 +208,7 @@ impl Phones {
                 let challenged =
                     self.known.get_mut(&key).filter(|binding| binding.is_followed_by(call_id, cseq));
                 challenged.into_iter().for_each(|binding| binding.seen = cseq);
+                self.handle_refusal(&key, &asked, response);
                 continue;
             }
             let listed = granted.iter().find(|granted| is_same(granted.uri, contact));
@@ -227,6 +239,8 @@ impl Phones {
                 cseq,
                 seen: cseq,
                 flow: *flow,
+                source: asked.source,
+                nonces: Vec::new(),
                 due: now,
             };
             match seconds {

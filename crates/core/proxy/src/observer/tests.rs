@@ -83,7 +83,7 @@ impl Lab {
         let answer = parse(&format!(
             "SIP/2.0 {status} x\n{head}Contact: <sip:other@192.0.2.8>;expires=60\n{granted}Content-Length: 0\n\n"
         ));
-        self.observer.register(Key(7), &request);
+        self.observer.register(Key(7), &request, ([192, 0, 2, 7], 5060).into());
         self.observer.registered(Key(7), &answer, flow, upstream, self.now);
     }
 
@@ -647,7 +647,7 @@ fn a_phone_that_removes_all_its_contacts_is_reported() {
         parse(&format!("REGISTER sip:lab.test SIP/2.0\n{head}Contact: *\nExpires: 0\nContent-Length: 0\n\n"));
     let answer = parse(&format!("SIP/2.0 200 OK\n{head}Content-Length: 0\n\n"));
 
-    lab.observer.register(Key(8), &request);
+    lab.observer.register(Key(8), &request, ([192, 0, 2, 7], 5060).into());
     lab.observer.registered(Key(8), &answer, &phone(), true, lab.now);
 
     let ObserverReport { key, change, .. } = lab.observer.poll_report().unwrap();

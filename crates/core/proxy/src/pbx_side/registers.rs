@@ -17,7 +17,7 @@ impl PbxSide {
     pub(super) fn register(&mut self, key: Key, request: &Message, from: &Flow, cx: &mut Context) {
         let vouch = self.judge_register(request, from, &cx.presence.local);
         self.registrations.ask(key, request, from, vouch);
-        self.observe(cx, |observer| observer.register(key, request));
+        self.observe(cx, |observer| observer.register(key, request, from.remote));
     }
 
     /// Sends the response to a REGISTER to the phone. `upstream` is the position of the upstream that has answered, if one has.

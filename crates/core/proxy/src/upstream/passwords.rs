@@ -130,7 +130,7 @@ impl PasswordAttempts {
         let Some(status @ 101..) = response.status() else { return };
         let Some(Attempt { accounts, counted, phone }) = self.open.remove(&key) else { return };
         let source = SourceNetwork::of(phone.ip());
-        let is_wrong = status == 403 || matches!(status, 401 | 407) && !is_stale(response);
+        let is_wrong = refuses_password(response);
         for account in counted {
             if is_wrong {
                 self.refused.insert((account, source), ());
@@ -176,6 +176,14 @@ impl PasswordAttempts {
         if *refusals >= self.burst {
             self.registered.remove(&phone);
         }
+    }
+}
+
+/// Returns whether this is how a server answers a wrong password.
+pub(crate) fn refuses_password(response: &Message) -> bool {
+    match response.status() {
+        Some(401 | 407) => !is_stale(response),
+        status => status == Some(403),
     }
 }
 

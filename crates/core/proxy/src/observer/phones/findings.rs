@@ -229,7 +229,7 @@ mod tests {
         let asked = registrations.accepted(Key(7), &response).unwrap();
 
         let vouch = Some(PbxVouch { nonce: 7, flaw: None });
-        phones.asked(Key(7), &request);
+        phones.asked(Key(7), &request, flow().remote);
         phones.accepted(
             Key(7),
             asked.user.clone(),
