@@ -14,7 +14,7 @@ use crate::auth::Authorisation;
 use crate::context::Context;
 use crate::requests::call::CallRequest;
 use crate::requests::responses::Refusal;
-use crate::requests::subscribe::{SubscribeKind, SubscribeRequest};
+use crate::requests::subscribe::{SubscribeKind, SubscribeRequest, supports_lists};
 use crate::shard::{Presentity, WatcherStatus, route_flow};
 use crate::values::jobs::Pbx;
 use crate::values::jobs::is_pbx_source;
@@ -93,7 +93,7 @@ pub(crate) fn phones(cx: &Context<'_>, user: &PresentityKey) -> Onward {
     Onward { user: user.to_string(), phones }
 }
 
-/// Returns whether a subscription is for a lamp that only the upstream can know, such as a parking slot.
+/// Returns whether a subscription is for a lamp that only the upstream can know, such as a parking slot, or for a list that it may have.
 pub(crate) fn is_for_upstream(
     cx: &mut Context<'_>,
     request: &Message,
@@ -102,9 +102,11 @@ pub(crate) fn is_for_upstream(
     billing: &Authorisation,
     pbx: Option<&Pbx>,
 ) -> bool {
+    let has_account = pbx.is_some_and(|pbx| pbx.remote.is_some());
     let is_unknown_here = match pbx {
-        // The managers subscribe there themselves.
-        Some(pbx) if pbx.remote.is_some() || !pbx.is_upstream => false,
+        Some(pbx) if !pbx.is_upstream => false,
+        // The managers subscribe there themselves, but only to single lamps. Only the PBX knows whether a name is one of its lists.
+        Some(_) if has_account => billing.unknown_presentity && supports_lists(request),
         _ if billing.unknown_presentity => true,
         // The phone of an account may register directly at the PBX.
         Some(pbx) => pbx.is_only_upstream() && subscribe.package.name == package::DIALOG,
@@ -123,7 +125,7 @@ pub(crate) fn is_for_upstream(
         // A copy of a request that was served here.
         && cx.shard.subscription_of(&subscribe.local_tag).is_none()
         && !cx.shard.presentity(&subscribe.presentity).is_some_and(has_lamp_here);
-    if !can_be_relayed || billing.unknown_presentity {
+    if !can_be_relayed || billing.unknown_presentity && !has_account {
         return can_be_relayed;
     }
     // The PBX would show what the rules hide.

@@ -40,6 +40,20 @@ fn a_single_key_is_relayed_if_the_managers_cannot_know_its_state() {
 }
 
 #[test]
+fn with_an_account_a_name_that_may_be_a_list_of_the_pbx_is_relayed() {
+    let mut office = beside(Pbx { is_upstream: true, ..pbx() });
+    office.has_upstream = true;
+    office.billing = |subject, answer| answer.unknown_presentity = subject.presentity.starts_with("team");
+
+    let statuses = ["team@lab.test", DESK].map(|name| {
+        office.subscribe(BOB, name, "Event: dialog\r\nSupported: eventlist\r\n", "");
+        office.status
+    });
+
+    assert_eq!(statuses, [RELAYED, HERE]);
+}
+
+#[test]
 fn with_an_account_a_parking_key_lights_alone_and_in_a_list() {
     let mut office = beside(Pbx { is_upstream: true, ..pbx() });
     office.has_upstream = true;
