@@ -52,9 +52,9 @@ pub trait Network {
         Err(Unsent::Gone)
     }
 
-    /// Checks whether the UDP port of a server is closed by sending it these OPTIONS. Returns the result of the previous check;
+    /// Checks whether the UDP port of a server is closed by sending it this datagram. Returns the result of the previous check;
     /// `None` if there was none for this server.
-    fn check_port(&mut self, server: SocketAddr, options: &[u8]) -> Option<bool>;
+    fn check_port(&mut self, server: SocketAddr, datagram: &[u8]) -> Option<bool>;
 
     /// Sends an empty datagram, so that NATs keep the flow open.
     fn keep_open(&mut self, flow: &Flow);
@@ -122,6 +122,11 @@ pub enum ProxyEvent<'a> {
     ContactsOnConnection(usize),
     /// An upstream has registered a phone in this domain, which is not served, so the phone counts for no user.
     UnservedDomain(&'a str),
+    /// The upstream answers over UDP from an address that is none of its servers, so its responses to phones are dropped.
+    AnswersFromElsewhere {
+        upstream: usize,
+        source: SocketAddr,
+    },
     /// The upstream answers again.
     UpstreamAnswers {
         upstream: usize,

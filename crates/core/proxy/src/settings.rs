@@ -169,7 +169,7 @@ pub struct ProxyTimings {
     pub server_timeout: Duration,
     /// Time for which a failed server is tried last.
     pub retry_after_failure: Duration,
-    /// Interval of OPTIONS to the upstream while requests are unanswered and it sends nothing.
+    /// Interval of probes to the upstream while requests are unanswered and it sends nothing.
     pub upstream_probe: Duration,
     /// The same while no request waits.
     pub upstream_idle: Duration,

@@ -18,6 +18,7 @@ use sip::{Instant, Message, Method, RequestWriter, Scheme, Transport};
 use crate::branch::Key;
 use crate::failures::{MAX_DOMAINS, OverdueSearch, RecentFailures, ServerFailures, served_domain};
 use crate::forward::Forwarder;
+use crate::keep_alive;
 use crate::local_addresses::LocalAddresses;
 use crate::network::ServerAddress;
 use crate::pending_requests::Relayed;
@@ -194,10 +195,11 @@ impl Upstream {
         faced.peek().is_some() && faced.all(|is_absent| is_absent)
     }
 
-    /// Returns OPTIONS for the servers in turn, and the listener to send them from; `None` if no server is known. `named` is the
+    /// Returns a probe for the servers in turn, and the listener to send them from; `None` if no server is known. `named` is the
     /// parameter that names this dispatcher.
     pub(crate) fn probe(
         &mut self,
+        method: Method,
         local: &LocalAddresses,
         named: &str,
     ) -> Option<(usize, Bytes, ServerAddress)> {
@@ -213,28 +215,31 @@ impl Upstream {
             _ => ";transport=tcp",
         };
         let (via, begins) = (local.connection_via(listener, target.transport), self.probe_branch());
-        let options = RequestWriter::new("OPTIONS", &format!("sip:{them}{parameter}"))
+        let method = method.as_str();
+        let probe = RequestWriter::new(method, &format!("sip:{them}{parameter}"))
             .header("Via", format_args!("{via}{begins}{number:x}{named}"))
             .header("Max-Forwards", 70)
             .header("From", format_args!("<sip:{us}>;tag={key:x}"))
             .header("To", format_args!("<sip:{them}>"))
             .header("Call-ID", format_args!("{key:x}-{number}@{us}"))
-            .header("CSeq", format_args!("{} OPTIONS", number + 1))
+            .header("CSeq", format_args!("{} {method}", number + 1))
             .finish();
-        Some((listener, options, target))
+        Some((listener, probe, target))
     }
 
-    /// Returns OPTIONS to check the port of the only server, if it uses UDP. With several servers the failover makes this check
+    /// Returns a datagram to check the port of the only server, if it uses UDP. With several servers the failover makes this check
     /// unnecessary.
     pub(crate) fn port_check(&mut self, local: &LocalAddresses) -> Option<(SocketAddr, Bytes)> {
         if self.servers.targets(0).len() != 1 {
             return None;
         }
-        let (_, options, target) = self.probe(local, "")?;
-        (target.transport == Transport::Udp).then_some((target.address, options))
+        let (_, options, target) = self.probe(Method::Options, local, "")?;
+        // A hanging server gets two checks a second, and must not find them to be failed log-ins when it recovers.
+        let datagram = if self.health.challenges_options() { keep_alive::EMPTY } else { options };
+        (target.transport == Transport::Udp).then_some((target.address, datagram))
     }
 
-    /// Whether this branch belongs to OPTIONS of this proxy.
+    /// Whether this branch belongs to a probe of this proxy.
     pub(crate) fn is_of_probe(&self, branch: &str) -> bool {
         branch.starts_with(&self.probe_branch())
     }

@@ -109,7 +109,7 @@ impl Network for Sender<'_> {
         sent
     }
 
-    fn check_port(&mut self, server: SocketAddr, options: &[u8]) -> Option<bool> {
+    fn check_port(&mut self, server: SocketAddr, datagram: &[u8]) -> Option<bool> {
         let mut checks = self.0.port_checks.lock();
         // More checks than upstreams mean that an upstream has another address. Without clearing, the old checks would stay for ever.
         if !checks.contains_key(&server) && checks.len() >= self.0.upstreams.len() {
@@ -117,7 +117,7 @@ impl Network for Sender<'_> {
         }
         let check = checks.entry(server).or_default();
         let is_closed = check.is_closed(server);
-        check.send(options, server);
+        check.send(datagram, server);
         is_closed
     }
 
@@ -183,6 +183,17 @@ impl Network for Sender<'_> {
                  fails, its phones get no calls until they register again. Reach the upstream over UDP, or turn Path on there \
                  (Asterisk: support_path = yes, rewrite_contact = no)"
             ),
+            ProxyEvent::AnswersFromElsewhere { upstream, source } => {
+                static LOGGED: LogLimit<usize> = LogLimit::new();
+                if LOGGED.admits(upstream) {
+                    warn!(
+                        upstream = receiver.upstreams.name(upstream),
+                        %source,
+                        "The upstream answers from another address than the one that it is sent to. Such responses could be forged and \
+                         are dropped, so phones cannot register or call. Name the upstream by the address that it answers from"
+                    );
+                }
+            }
             ProxyEvent::UpstreamAnswers { upstream, after } => {
                 receiver.upstreams.record(upstream, |metrics| metrics.set_live(true));
                 info!(upstream = receiver.upstreams.name(upstream), silence = ?after, "The upstream answers again");

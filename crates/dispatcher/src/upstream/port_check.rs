@@ -11,8 +11,8 @@ pub struct PortCheck(Option<UdpSocket>);
 
 impl PortCheck {
     /// Starts a check and discards the previous one. If it cannot be started, there is no result.
-    pub fn send(&mut self, options: &[u8], server: SocketAddr) {
-        self.0 = connected(server).and_then(|socket| socket.send(options).map(|_| socket)).ok();
+    pub fn send(&mut self, datagram: &[u8], server: SocketAddr) {
+        self.0 = connected(server).and_then(|socket| socket.send(datagram).map(|_| socket)).ok();
     }
 
     /// Returns whether the previous check found the port of this server closed; `None` if there was no check of this server.

@@ -31,6 +31,8 @@ pub struct SubscriberTag {
 
 /// In the response of a server: the number of the dispatcher's connection on which it arrived.
 pub const CONNECTION: &str = "Vedette-Connection";
+/// In the response to OPTIONS over UDP: the address from which it came.
+pub const SOURCE: &str = "Vedette-Source";
 const HOST: &str = "vedette-host";
 const TAG_PREFIX: &str = "vs.";
 

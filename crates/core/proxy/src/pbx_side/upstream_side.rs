@@ -258,7 +258,7 @@ impl PbxSide {
         if let Some(upstream) =
             probe.and_then(|probe| self.upstreams.iter().position(|upstream| upstream.is_of_probe(probe)))
         {
-            return self.upstream_received(upstream, UpstreamMessage::Probe, cx);
+            return self.probe_answered(upstream, response, from, cx);
         }
         let Some(branch) = self.relay.branch_of(response, &cx.presence.local) else {
             return cx.network.note(ProxyEvent::Dropped(DropReason::NotOurs));
@@ -271,6 +271,15 @@ impl PbxSide {
             Towards::Upstream => self.upstream_response(&response, &branch, from, cx),
             Towards::Phone | Towards::OtherPhone => self.response_of_phone(&response, &branch, from, cx),
         }
+    }
+
+    fn probe_answered(&mut self, upstream: usize, response: &Message, from: &Flow, cx: &mut Context) {
+        // Only the branch of a probe is secret. So only its response shows for certain that `responder` drops those of the upstream.
+        if from.transport == Transport::Udp && !self.upstreams[upstream].is(from.remote) {
+            cx.network.note(ProxyEvent::AnswersFromElsewhere { upstream, source: from.remote });
+        }
+        let status = response.status().unwrap_or_default();
+        self.upstream_received(upstream, UpstreamMessage::Probe { method: response.method(), status }, cx);
     }
 
     /// Returns the upstream that has sent a response, if one has.
@@ -424,7 +433,7 @@ impl PbxSide {
         }
     }
 
-    /// Sends OPTIONS to an upstream that sends nothing, and refuses the requests that wait for a silent one.
+    /// Probes an upstream that sends nothing, and refuses the requests that wait for a silent one.
     fn watch_upstream(&mut self, at: usize, cx: &mut Context) {
         let now = cx.now;
         let upstream = &mut self.upstreams[at];
@@ -436,16 +445,16 @@ impl PbxSide {
         }
         upstream.count_overdue(&cx.presence.local, now);
         let waits = upstream.failover.unanswered() > 0;
-        if upstream.health.is_probe_due(waits, now)
-            && let Some((listener, options, target)) =
-                upstream.probe(&cx.presence.local, self.relay.hops.own_parameter())
+        if let Some(method) = upstream.health.poll_probe(waits, now)
+            && let Some((listener, probe, target)) =
+                upstream.probe(method, &cx.presence.local, self.relay.hops.own_parameter())
         {
-            // OPTIONS that cannot be sent count as unanswered.
-            let _ = cx.network.request_server(listener, target, options);
+            // A probe that cannot be sent counts as unanswered.
+            let _ = cx.network.request_server(listener, target, probe);
         }
         if upstream.health.is_check_due(now) {
             let check = upstream.port_check(&cx.presence.local);
-            let is_closed = check.and_then(|(server, options)| cx.network.check_port(server, &options));
+            let is_closed = check.and_then(|(server, datagram)| cx.network.check_port(server, &datagram));
             upstream.health.checked(is_closed);
         }
         if upstream.health.falls_silent(now) {

@@ -3,8 +3,8 @@
 use std::net::IpAddr;
 
 use bytes::Bytes;
-use sip::remote::{CONNECTION, RemoteServer};
-use sip::{Edit, Message, Method, Name, Scheme};
+use sip::remote::{CONNECTION, RemoteServer, SOURCE};
+use sip::{Edit, Message, Method, Name, Scheme, Transport};
 
 use super::PresenceSide;
 use crate::local_addresses::Flow;
@@ -36,12 +36,17 @@ impl PresenceSide {
         network.request_remote(listener, &server, edit.finish()).map_err(|_| ProxyRefusal::FlowFailed)
     }
 
-    /// Adds the connection to the response of a server. A server sends its NOTIFYs over the connection of each dialog's last request, so
-    /// the manager refreshes all dialogs when the connection is a new one.
-    pub(super) fn with_connection(&self, response: Bytes, from: &Flow) -> Bytes {
+    /// Adds to the response of a server what the manager needs to know about its flow.
+    pub(super) fn with_flow(&self, response: Bytes, method: Method, from: &Flow) -> Bytes {
+        let (name, value) = match method {
+            // A server sends its NOTIFYs over the connection of each dialog's last request, so the manager refreshes all dialogs when the
+            // connection is a new one.
+            Method::Subscribe => (CONNECTION, from.connection.to_string()),
+            // Phones get no response that comes from another address than the server's, and the check of a PBX must say so.
+            Method::Options if from.transport == Transport::Udp => (SOURCE, from.remote.to_string()),
+            _ => return response,
+        };
         let parsed = self.parse(response.clone());
-        parsed.map_or(response, |parsed| {
-            Edit::new(&parsed).insert(CONNECTION, from.connection.to_string()).finish()
-        })
+        parsed.map_or(response, |parsed| Edit::new(&parsed).insert(name, value).finish())
     }
 }

@@ -89,10 +89,9 @@ impl PresenceSide {
             return network.note(ProxyEvent::Dropped(DropReason::Malformed));
         }
         match self.deliverer.response(response, &self.local) {
-            Ok((manager, bytes)) if response.method() == Method::Subscribe => {
-                network.respond_to_manager(manager, self.with_connection(bytes, from))
+            Ok((manager, bytes)) => {
+                network.respond_to_manager(manager, self.with_flow(bytes, response.method(), from))
             }
-            Ok((manager, bytes)) => network.respond_to_manager(manager, bytes),
             Err(reason) => network.note(ProxyEvent::Dropped(reason)),
         }
     }

@@ -7,10 +7,14 @@
 //!
 //! A closed port is detected earlier, by an ICMP message. A firewall may send that for a working server, so it counts only if the
 //! port was open while the server answered.
+//!
+//! A server that challenges OPTIONS may log each as a failed log-in, as Asterisk does, and fail2ban then bans the address of all phones.
+//! Such a server is probed by a CANCEL that matches no transaction: it must not be challenged (RFC 3261 section 22.1), and gets 481
+//! (section 9.2) before the sender is looked up. Other servers get OPTIONS, because proxies drop such a CANCEL.
 
 use std::time::Duration;
 
-use sip::Instant;
+use sip::{Instant, Method};
 
 use crate::settings::ProxyTimings;
 
@@ -25,6 +29,8 @@ pub struct UpstreamHealth {
     requests: u32,
     probes: u32,
     probed_at: Instant,
+    has_probed: bool,
+    manner: ProbeManner,
     /// Whether the upstream answers OPTIONS, if known.
     answers_probes: Option<bool>,
     /// Consecutive checks that found the port closed, and the time of the last check.
@@ -40,10 +46,28 @@ pub struct UpstreamHealth {
 /// A message from the upstream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UpstreamMessage {
-    /// The response to OPTIONS of this proxy.
-    Probe,
+    /// The response to a probe of this proxy.
+    Probe {
+        method: Method,
+        status: u16,
+    },
     Message,
 }
+
+/// How an upstream can be probed without being taken for an attacker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum ProbeManner {
+    Options,
+    /// The upstream has refused the sender of a probe. Until `pause_ends_at` it gets OPTIONS only while a request or OPTIONS wait.
+    Challenged {
+        pause_ends_at: Instant,
+        has_tried_cancel: bool,
+    },
+    Cancel,
+}
+
+/// Allows four refused probes in ten minutes. fail2ban bans at five by default.
+const PAUSE_AFTER_CHALLENGE: Duration = Duration::from_secs(155);
 
 /// Unanswered messages in a row before the upstream counts as silent.
 const SEVERAL: u32 = 3;
@@ -58,6 +82,8 @@ impl UpstreamHealth {
             requests: 0,
             probes: 0,
             probed_at: now,
+            has_probed: false,
+            manner: ProbeManner::Options,
             answers_probes: None,
             closed: 0,
             checked_at: now,
@@ -86,7 +112,22 @@ impl UpstreamHealth {
     /// Records a message. Returns the duration of the silence that it ended.
     pub fn received(&mut self, what: UpstreamMessage, now: Instant) -> Option<Duration> {
         match what {
-            UpstreamMessage::Probe => self.answers_probes = Some(true),
+            UpstreamMessage::Probe { method, status } => {
+                self.answers_probes = Some(true);
+                self.manner = match (method, status) {
+                    (_, 401 | 403 | 407) => ProbeManner::Challenged {
+                        pause_ends_at: now + PAUSE_AFTER_CHALLENGE,
+                        has_tried_cancel: method == Method::Cancel,
+                    },
+                    (Method::Cancel, _) => ProbeManner::Cancel,
+                    _ => ProbeManner::Options,
+                };
+            }
+            // The server may have been replaced by one that drops the CANCEL, and would count as silent whenever it is idle.
+            UpstreamMessage::Message if self.probes >= SEVERAL && self.manner == ProbeManner::Cancel => {
+                self.manner = ProbeManner::Options;
+                self.has_probed = false;
+            }
             UpstreamMessage::Message if self.probes >= SEVERAL && self.answers_probes != Some(true) => {
                 self.answers_probes = Some(false);
             }
@@ -139,11 +180,38 @@ impl UpstreamHealth {
         self.closed >= SEVERAL && (self.was_open || !self.was_there)
     }
 
-    /// Returns whether to send OPTIONS now, and records them. `waits`: a request waits for a response.
-    pub fn is_probe_due(&mut self, waits: bool, now: Instant) -> bool {
+    /// Returns whether the upstream has refused the sender of OPTIONS.
+    pub fn challenges_options(&self) -> bool {
+        self.manner != ProbeManner::Options
+    }
+
+    /// Returns the method of the probe to send now, if one is due, and records it. `waits`: a request waits for a response.
+    pub fn poll_probe(&mut self, waits: bool, now: Instant) -> Option<Method> {
+        match self.manner {
+            ProbeManner::Challenged { pause_ends_at, has_tried_cancel: false } if pause_ends_at <= now => {
+                self.manner = ProbeManner::Challenged {
+                    pause_ends_at: now + PAUSE_AFTER_CHALLENGE,
+                    has_tried_cancel: true,
+                };
+                // This trial is not recorded, because a working server may drop it.
+                Some(Method::Cancel)
+            }
+            ProbeManner::Challenged { pause_ends_at, .. }
+                if now < pause_ends_at && !waits && self.asked_at.is_none() =>
+            {
+                None
+            }
+            ProbeManner::Cancel => self.is_probe_due(waits, now).then_some(Method::Cancel),
+            _ => self.is_probe_due(waits, now).then_some(Method::Options),
+        }
+    }
+
+    fn is_probe_due(&mut self, waits: bool, now: Instant) -> bool {
         let (since, pause) = match self.asked_at {
             Some(asked_at) => (asked_at, self.timings.upstream_probe),
             None if waits => (self.received_at, self.timings.upstream_probe),
+            // A busy upstream gets one probe too. Otherwise its first hang would fill its queue with OPTIONS that it counts as attacks.
+            None if !self.has_probed => (self.probed_at, self.timings.upstream_idle),
             None => (self.received_at, self.timings.upstream_idle),
         };
         let is_due = now - since >= pause && now - self.probed_at >= pause;
@@ -155,6 +223,7 @@ impl UpstreamHealth {
             self.asked_at.get_or_insert(now);
         }
         self.probes += 1;
+        self.has_probed = true;
         self.probed_at = now;
         true
     }
@@ -180,6 +249,8 @@ impl UpstreamHealth {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const ACCEPTED: UpstreamMessage = UpstreamMessage::Probe { method: Method::Options, status: 200 };
 
     /// The events of a simulation, in seconds from its start.
     struct Run {
@@ -207,11 +278,9 @@ mod tests {
                     answers(UpstreamMessage::Message).map(|after| (second + after, UpstreamMessage::Message)),
                 );
             }
-            if health.is_probe_due(waiting > 0, now) {
+            if health.poll_probe(waiting > 0, now).is_some() {
                 probes.push(second);
-                due.extend(
-                    answers(UpstreamMessage::Probe).map(|after| (second + after, UpstreamMessage::Probe)),
-                );
+                due.extend(answers(ACCEPTED).map(|after| (second + after, ACCEPTED)));
             }
             if health.falls_silent(now) {
                 silent_at.push(second);
@@ -249,7 +318,7 @@ mod tests {
         let run = run(&requests, answers, 600);
 
         assert_eq!(run.silent_at, [0; 0]);
-        assert_eq!(run.probes, [11, 21, 31, 41, 51], "then its first response shows that it ignores them");
+        assert_eq!(run.probes, [10, 20, 30, 40, 50], "then its first response shows that it ignores them");
     }
 
     #[test]
@@ -282,10 +351,47 @@ mod tests {
     }
 
     #[test]
+    fn an_upstream_that_challenges_options_is_probed_by_cancel_or_else_seldom() {
+        for (to_cancel, refusals, cancels) in [(Some(481), 1, 44), (None, 2, 2), (Some(401), 4, 2)] {
+            let mut health = UpstreamHealth::new(ProxyTimings::default(), Instant(0));
+            let mut probes = Vec::new();
+
+            for now in (0..600).map(|second| Instant(second * 1_000)) {
+                if let Some(method) = health.poll_probe(false, now) {
+                    let status = if method == Method::Cancel { to_cancel } else { Some(401) };
+                    probes.push((method, status));
+                    if let Some(status) = status {
+                        health.received(UpstreamMessage::Probe { method, status }, now);
+                    }
+                }
+                assert!(!health.falls_silent(now), "{to_cancel:?}");
+            }
+
+            assert_eq!(probes.iter().filter(|(_, status)| *status == Some(401)).count(), refusals);
+            assert_eq!(probes.iter().filter(|(method, _)| *method == Method::Cancel).count(), cancels);
+        }
+    }
+
+    #[test]
+    fn a_request_without_a_response_is_followed_by_probes_also_after_a_challenge() {
+        for (method, status) in [(Method::Options, 401), (Method::Cancel, 481)] {
+            let mut health = UpstreamHealth::new(ProxyTimings::default(), Instant(0));
+            health.received(UpstreamMessage::Probe { method, status }, Instant(0));
+
+            health.asked(Instant(1_000));
+
+            for now in [3_000, 5_000] {
+                assert_eq!(health.poll_probe(true, Instant(now)), Some(method));
+            }
+            assert!(health.falls_silent(Instant(9_000)));
+        }
+    }
+
+    #[test]
     fn the_first_message_ends_the_silence() {
         let mut dead = run(&[0], |_| None, 30).health;
 
-        assert_eq!(dead.received(UpstreamMessage::Probe, Instant(40_000)), Some(Duration::from_secs(32)));
+        assert_eq!(dead.received(ACCEPTED, Instant(40_000)), Some(Duration::from_secs(32)));
         assert_eq!(dead.received(UpstreamMessage::Message, Instant(40_000)), None);
     }
 }

@@ -434,6 +434,19 @@ fn an_upstream_is_silent_only_at_a_dispatcher_that_can_send_to_it() {
     }
 }
 
+#[test]
+fn an_upstream_that_answers_from_another_address_is_reported() {
+    for (source, reports) in [(PBX, 0), (OTHER_PBX, 1)] {
+        let mut lab = Lab::with_upstream(1);
+        lab.proxy.handle_timeout(Instant(10_000), &mut lab.sent);
+        let (_, probe) = lab.sent.to_servers.pop().unwrap();
+
+        lab.receive(&parse(ResponseWriter::new(&probe, 200).to_tag("b").finish()), udp(source));
+
+        assert_eq!(lab.sent.other_sources, vec![udp(source).remote; reports]);
+    }
+}
+
 struct Lab {
     proxy: Proxy,
     local: Arc<LocalAddresses>,
@@ -518,6 +531,7 @@ struct Sent {
     unserved_domains: Vec<String>,
     contacts_on_connection: u64,
     is_upstream_silent: bool,
+    other_sources: Vec<SocketAddr>,
 }
 
 impl Network for Sent {
@@ -569,6 +583,7 @@ impl Network for Sent {
         match note {
             ProxyEvent::CallsBypass { registrations, .. } => self.bypassing += registrations,
             ProxyEvent::UnservedDomain(domain) => self.unserved_domains.push(domain.into()),
+            ProxyEvent::AnswersFromElsewhere { source, .. } => self.other_sources.push(source),
             ProxyEvent::UpstreamSilent(_) => self.is_upstream_silent = true,
             ProxyEvent::ContactsOnConnection(_) => self.contacts_on_connection += 1,
             ProxyEvent::UpstreamAnswers { .. } | ProxyEvent::UpstreamUnchecked(_) => {
