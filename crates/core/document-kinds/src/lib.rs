@@ -51,6 +51,8 @@ pub enum DocumentKind {
     Reported,
     /// The documents and messages of a renumbered person, at the former address until the group of the new address has copied them.
     Parcel,
+    /// The users of a domain whom its PBX lets watch no colleague; see [`barred_watchers`]. It is stored from level 5.
+    BarredWatchers,
     /// A MESSAGE that no phone has accepted yet. Its name is [`message_name`].
     Message,
 }
@@ -115,7 +117,7 @@ const fn shown_from(level: u32, row: Row) -> Row {
 }
 
 /// In the order of [`DocumentKind`].
-const ROWS: [Row; 16] = [
+const ROWS: [Row; 17] = [
     shown_from(2, public(DocumentKind::Rules, "pres-rules", LARGE, checks::rules)),
     public(DocumentKind::List, "list", LIST, lists::check),
     public(DocumentKind::OwnLists, "own-lists", LIST, lists::check_own),
@@ -135,6 +137,7 @@ const ROWS: [Row; 16] = [
     internal(DocumentKind::EndedSessions, "ended-sessions"),
     internal(DocumentKind::Reported, "reported"),
     internal(DocumentKind::Parcel, "parcel"),
+    internal(DocumentKind::BarredWatchers, "barred-watchers"),
     internal(DocumentKind::Message, "message:"),
 ];
 
@@ -192,7 +195,8 @@ impl DocumentKind {
 
     /// Returns whether all groups read this document, so that it belongs in the catalogue.
     pub fn is_catalogued(self, key: &PresentityKey) -> bool {
-        matches!(self, DocumentKind::Connector | DocumentKind::Pbx) || key.is_domain() && self.is_public()
+        matches!(self, DocumentKind::Connector | DocumentKind::Pbx | DocumentKind::BarredWatchers)
+            || key.is_domain() && self.is_public()
     }
 
     /// Returns whether a change alters what watchers see, in a group of this level.
@@ -268,6 +272,23 @@ pub fn rules_with_lists(rules: &[u8], resource_lists: &[u8]) -> Option<Ruleset> 
 /// Returns the name of the message that the request with this idempotency key brings.
 pub fn message_name(idempotency_key: [u8; 16]) -> String {
     format!("{}{:032x}", DocumentKind::Message.name(), u128::from_be_bytes(idempotency_key))
+}
+
+/// Returns a [`DocumentKind::BarredWatchers`] with as many of these names as fit, one in each line.
+pub fn barred_watchers<'a>(names: impl IntoIterator<Item = &'a str>) -> Bytes {
+    let mut document = String::new();
+    for name in names {
+        if document.len() + name.len() < DocumentKind::BarredWatchers.max_bytes() {
+            document.extend([name, "\n"]);
+        }
+    }
+    document.into()
+}
+
+/// Returns whether a [`DocumentKind::BarredWatchers`] has this name.
+pub fn is_barred_watcher(document: &[u8], name: &str) -> bool {
+    !name.is_empty()
+        && document.split(|byte| *byte == b'\n').any(|line| line.eq_ignore_ascii_case(name.as_bytes()))
 }
 
 /// Returns the key of the connector with this name. No address has the key, because the key has no domain.

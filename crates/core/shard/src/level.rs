@@ -51,6 +51,8 @@ pub enum Capability {
     Flows,
     /// Two entries of the catalogue can be merged, and a person records what its sources have done.
     Merges,
+    /// The catalogue has the users whom their PBX lets watch no colleague.
+    BarredWatchers,
 }
 
 impl Level {
@@ -90,7 +92,7 @@ impl Capability {
             RequestBranches | Rebalancing | DialogValues => Level::SECOND,
             Watches | CallRulesOnKeys | RemovablePublications | People | LateRefreshes => Level::THIRD,
             TwoClocks | Makers | Admissions | Catalogue => Level::FOURTH,
-            Flows | Merges => Level::FIFTH,
+            Flows | Merges | BarredWatchers => Level::FIFTH,
         }
     }
 }

@@ -120,6 +120,7 @@ impl Office for ManagerOffice {
         links.spawn("end of the hold", integrations.start_after_hold());
         links.spawn("hub of PBXs", self.pbx_hubs().hold_while_leading());
         background.spawn("kinds of PBXs", tasks::pbx_kinds::run(link.clone()));
+        background.spawn("watchers that PBXs bar", tasks::barred_watchers::run(link.clone()));
         background.spawn("end of the demo", tasks::demo::run(link.clone()));
         background.spawn("failed log-ins", tasks::logins::run(link.clone()));
         background.spawn("usage and removal of tenants", tasks::tenants::run(link.clone()));

@@ -1,5 +1,6 @@
 //! Work in the background that calls the groups as a service does.
 
+pub mod barred_watchers;
 pub mod demo;
 pub mod logins;
 pub mod pbx_kinds;

@@ -1,12 +1,18 @@
 //! The check of a PBX: what its answers mean for an operator. The manager sends the requests.
 
 mod allowance;
+mod endpoints;
 mod lines;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::fmt;
+use std::net::{IpAddr, SocketAddr};
 
+use control_link::AmiEndpoint;
+use proxy::upstream::locate::Destination;
+use sip::remote::{RemoteServer, SOURCE};
 use sip::{Message, Name, PbxKind};
 
 pub use self::allowance::CheckAllowance;
@@ -16,6 +22,8 @@ use crate::checked::CheckedPbx;
 /// What a PBX has answered. A field is `None` if its request was not due; an error is why there is no answer.
 #[derive(Debug, Default)]
 pub struct PbxAnswers {
+    /// The addresses of the PBX, beginning with the one that has answered.
+    pub servers: Vec<RemoteServer>,
     pub options: Option<Result<PbxResponse, String>>,
     /// To a REGISTER without a Contact and without a password.
     pub register: Option<Result<PbxResponse, String>>,
@@ -23,6 +31,13 @@ pub struct PbxAnswers {
     pub subscribe: Option<Result<PbxResponse, String>>,
     /// The log-in at the control link, which may have a warning.
     pub control: Option<Result<Option<String>, String>>,
+    pub control_addresses: Vec<IpAddr>,
+    /// Of an upstream with AMI, by name.
+    pub endpoints: Option<Result<BTreeMap<String, AmiEndpoint>, String>>,
+    /// The addresses from which the phones of these endpoints have registered through a dispatcher.
+    pub phones: BTreeMap<String, Vec<IpAddr>>,
+    /// Whether the cluster has the level to apply the PBX's limits on who may watch.
+    pub can_bar_watchers: bool,
 }
 
 /// What a check reads in a final response. The texts are short and printable.
@@ -33,6 +48,8 @@ pub struct PbxResponse {
     /// Server, or else User-Agent.
     product: String,
     realm: Option<String>,
+    /// Where the response to OPTIONS over UDP has come from, as the dispatcher reports it.
+    source: Option<SocketAddr>,
 }
 
 #[derive(Debug)]
@@ -59,10 +76,8 @@ const WITHOUT_STATES: &str = "an account at the PBX would add the lamps of phone
     and parking and other keys in lists; set `user` and `password`";
 const LOGIN_NAMES: &str = "a phone is vouched for only if its log-in name is its extension; a phone with another log-in name needs an \
     account at Vedette";
-const REUSED_EXTENSIONS: &str = "when a user leaves, run `vedette ctl people erase`; otherwise the next user of the extension gets \
-    the history, messages and forwards";
-const EVENT_SOCKET: &str = "the event socket has no TLS, and its password lets a client run shell commands at the PBX; keep it in a \
-    private network or a tunnel";
+const EVENT_SOCKET: &str = "the event socket is at a public address, has no TLS, and its password lets a client run shell commands at \
+    the PBX; keep it in a private network or a tunnel";
 
 impl PbxAnswers {
     /// Returns the kind that the entry states, or else the kind that the answers suggest.
@@ -135,17 +150,27 @@ impl PbxAnswers {
                 "with `upstream`, which the operator sets, phones would need one account, and pressing a key would call",
             )];
         }
-        match &self.options {
-            Some(Ok(_)) => vec![
-                works(
-                    "phones with Vedette as outbound proxy register and call at the PBX, and see each other's lamps",
-                ),
-                warning(
-                    "the PBX must not accept the dispatchers' address in place of a password: all phones come from there",
-                ),
-            ],
-            _ => Vec::new(),
+        let Some(Ok(options)) = &self.options else { return Vec::new() };
+        let is_server = |source: &SocketAddr| self.servers.iter().any(|server| server.address == *source);
+        if let Some(source) = options.source.filter(|source| !is_server(source)) {
+            return vec![fails(format!(
+                "the PBX answers from {source}, which is not the address in `server`, so dispatchers drop its responses and no phone can \
+                 register; name the PBX by {source}"
+            ))];
         }
+        let mut found = vec![works(
+            "phones with Vedette as outbound proxy register and call at the PBX, and see each other's lamps",
+        )];
+        if let Some(Ok(response)) = &self.register
+            && response.realm.is_none()
+        {
+            found.push(warning(format!(
+                "the PBX answers a REGISTER with {response} and asks for no password; it must not accept the dispatchers' address in \
+                 place of a password, because all phones come from there"
+            )));
+        }
+        found.extend(self.of_endpoints(pbx));
+        found
     }
 
     fn of_vouching(&self, pbx: &CheckedPbx) -> Vec<(CheckVerdict, String)> {
@@ -170,10 +195,7 @@ impl PbxAnswers {
             found.push(warning(format!(
                 "log-in names differ from extensions at this PBX (`auth_user`): {LOGIN_NAMES}"
             )));
-        } else {
-            found.push(warning(LOGIN_NAMES));
         }
-        found.push(warning(REUSED_EXTENSIONS));
         found
     }
 
@@ -213,7 +235,7 @@ impl PbxAnswers {
             }
             Some(Err(reason)) => found.push(fails(reason)),
         }
-        if pbx.settings.event_socket.is_some() {
+        if pbx.settings.event_socket.is_some() && self.control_addresses.iter().copied().any(is_public) {
             found.push(warning(EVENT_SOCKET));
         }
         found
@@ -221,6 +243,12 @@ impl PbxAnswers {
 
     fn answered_kind(&self) -> Option<PbxKind> {
         Some(self.options.as_ref()?.as_ref().ok()?.kind())
+    }
+}
+
+impl CheckedPbx {
+    pub fn control_destination(&self) -> Option<&Destination> {
+        self.control.as_ref().map(|control| &control.server)
     }
 }
 
@@ -232,6 +260,7 @@ impl PbxResponse {
             reason: printable(response.reason()),
             product: printable(product.unwrap_or_default()),
             realm: sip::digest::Challenge::of(response).map(|challenge| printable(challenge.realm())),
+            source: response.extension(SOURCE).and_then(|source| str::from_utf8(source).ok()?.parse().ok()),
         }
     }
 
@@ -292,6 +321,19 @@ fn of_subscription(pbx: &CheckedPbx, response: &PbxResponse) -> (CheckVerdict, S
         _ => fails(format!(
             "the PBX answers a SUBSCRIBE with {response}; enable its BLF keys (event package `dialog`)"
         )),
+    }
+}
+
+/// Returns whether an address is outside the ranges of private networks and tunnels (RFC 1918, RFC 4193, RFC 6598).
+fn is_public(address: IpAddr) -> bool {
+    match address.to_canonical() {
+        IpAddr::V4(address) => {
+            let is_shared = matches!(address.octets(), [100, 64..128, ..]);
+            !(address.is_private() || address.is_loopback() || address.is_link_local() || is_shared)
+        }
+        IpAddr::V6(address) => {
+            !(address.is_unique_local() || address.is_loopback() || address.is_unicast_link_local())
+        }
     }
 }
 

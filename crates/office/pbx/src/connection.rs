@@ -477,11 +477,28 @@ pub async fn try_control(pbx: Arc<CheckedPbx>, all: &Pbxs) -> Result<Option<Stri
 
 /// Returns the names of the PBX's extensions, or why it does not list them.
 pub async fn list_extensions(pbx: Arc<CheckedPbx>, all: &Pbxs) -> Result<ListedExtensions, String> {
+    list_by(pbx, all, AmiListing::new).await
+}
+
+/// Returns the settings of the endpoints in the PBX's hints, and of those among `names` that it has.
+pub async fn list_endpoints(
+    pbx: Arc<CheckedPbx>,
+    all: &Pbxs,
+    names: &[String],
+) -> Result<BTreeMap<String, control_link::AmiEndpoint>, String> {
+    Ok(list_by(pbx, all, |settings| AmiListing::new(settings).with_endpoints(names)).await?.endpoints)
+}
+
+async fn list_by(
+    pbx: Arc<CheckedPbx>,
+    all: &Pbxs,
+    listing: impl FnOnce(Arc<control_link::AmiSessionSettings>) -> AmiListing,
+) -> Result<ListedExtensions, String> {
     let Some(Control { protocol: ControlProtocol::Ami(settings), .. }) = pbx.control.clone() else {
         return Err("it has no AMI".to_owned());
     };
     let list = async {
-        let mut listing = AmiListing::new(settings);
+        let mut listing = listing(settings);
         let mut buffer = vec![0; READ_BYTES];
         let mut socket = connect(pbx, all.resolver.clone(), all.tls.clone()).await?;
         loop {

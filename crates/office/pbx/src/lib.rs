@@ -28,7 +28,9 @@ mod stored;
 mod values;
 
 pub use checked::CheckedPbx;
-pub use connection::{CallOrder, ControlEvent, ControlFailure, ControlTask, list_extensions, try_control};
+pub use connection::{
+    CallOrder, ControlEvent, ControlFailure, ControlTask, list_endpoints, list_extensions, try_control,
+};
 pub use domains::assign_domains;
 pub use login_budget::{LoginBudget, LoginTurn};
 pub use pbxs::Pbxs;

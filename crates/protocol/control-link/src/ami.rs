@@ -8,7 +8,9 @@
 //! | `parking` | the callers of parked calls |
 //! | `lamps` | the statuses of users, written to the lamps of the PBX |
 //! | `listing` | the extensions with their names, for an import of people |
+//! | `endpoints` | the settings of PJSIP's endpoints, which `listing` can read in place of the names |
 
+mod endpoints;
 mod extensions;
 mod lamps;
 mod listing;
@@ -16,6 +18,7 @@ mod message;
 mod parking;
 mod session;
 
+pub use endpoints::AmiEndpoint;
 pub use lamps::LampSettings;
 pub use listing::{AmiListing, ListedExtensions};
 pub use session::AmiSession;

@@ -15,7 +15,7 @@ mod names;
 mod session;
 mod wishes;
 
-pub use ami::{AmiListing, AmiSession, AmiSessionSettings, LampSettings, ListedExtensions};
+pub use ami::{AmiEndpoint, AmiListing, AmiSession, AmiSessionSettings, LampSettings, ListedExtensions};
 pub use calls::{CallKind, CallRefusal, CallSettings, Numbers};
 pub use event_socket::{SwitchSession, SwitchSettings};
 pub use names::{NameTemplate, is_name};

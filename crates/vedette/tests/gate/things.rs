@@ -168,6 +168,10 @@ pub const FACTS: &[(DocumentKind, Result<Thing, &str>)] = &[
     (DocumentKind::AddressOf, Err("has only a main address, which every watcher gets")),
     (DocumentKind::HistoryDeleted, Err("has no content of a user")),
     (DocumentKind::EndedSessions, Err("has random ids of sessions that have ended")),
+    (
+        DocumentKind::BarredWatchers,
+        Err("has names from the settings of a PBX, and no door reads internal documents"),
+    ),
     (DocumentKind::Reported, Err("has no content of a user")),
     (DocumentKind::Parcel, Err("exists only during a renumbering, and no door reads internal documents")),
 ];

@@ -143,6 +143,11 @@ impl Server<'_> {
                 let onward = Onward { user: intent.presentity().to_string(), phones: Vec::new() };
                 self.responder.respond_onward(cx, client, &onward);
             }
+            Ok(()) if is_barred_by_pbx(cx, &client, &intent) => {
+                log_request!(client, "The PBX lets this phone watch no colleague");
+                self.reject_dialog(cx, &intent, account);
+                self.responder.refuse_stateless(cx, client, &Refusal::Forbidden("Not Permitted By The PBX"));
+            }
             Ok(()) => self.propose_request(cx, client, intent, account),
             Err(refusal) => {
                 if authorisation.decision == BillingDecision::Deny && !question.proof.is_digest() {
@@ -164,7 +169,7 @@ impl Server<'_> {
     ) -> bool {
         let Intent::Subscribe(subscribe) = intent else { return false };
         let pbx = self.jobs.pbx(subscribe.presentity.domain());
-        onward::is_for_upstream(cx, &client.request, subscribe, account, billing, pbx)
+        onward::is_for_upstream(cx, client, subscribe, account, billing, pbx)
     }
 
     /// Ends the dialog of a refresh if its address has passed to another user, `main`. Returns whether the address has.
@@ -280,6 +285,12 @@ impl Server<'_> {
         }
         Ok(())
     }
+}
+
+/// Returns whether a request begins or refreshes a subscription that the PBX of its sender would refuse.
+fn is_barred_by_pbx(cx: &Context<'_>, client: &ClientRequest, intent: &Intent) -> bool {
+    let Intent::Subscribe(subscribe) = intent else { return false };
+    !intent.ends_dialog() && onward::is_barred_by_pbx(cx, client, subscribe)
 }
 
 /// Refuses a request whose sender or presentity is suspended.

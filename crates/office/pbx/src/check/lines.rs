@@ -88,7 +88,7 @@ pub fn lines_to_paste(pbx: &CheckedPbx, kind: PbxKind, findings: &[CheckFinding]
         PbxKind::Asterisk => {
             if settings.upstream {
                 add(
-                    "In pjsip.conf, in the aor of each extension without rewrite_contact (FreePBX needs nothing)",
+                    "In pjsip.conf, in the aor of each extension without rewrite_contact (FreePBX sets that by default)",
                     "support_path = yes",
                 );
             }

@@ -1,5 +1,5 @@
 use serde_json::{Value, json};
-use sip::MessageLimits;
+use sip::{MessageLimits, Transport};
 
 use super::CheckVerdict::{Fails, Missing, Warning, Works};
 use super::*;
@@ -40,7 +40,7 @@ fn vouching_needs_a_challenge_and_with_several_domains_the_domain_as_realm() {
         let pbx = entry(json!({ "upstream": true, "vouches": true, "domains": domains }));
         let answers = PbxAnswers { register: answer(&response), ..PbxAnswers::default() };
 
-        assert_eq!(verdicts(&pbx, &answers, "vouches"), [verdict, Warning, Warning], "{response}");
+        assert_eq!(verdicts(&pbx, &answers, "vouches"), [verdict], "{response}");
     }
 }
 
@@ -55,10 +55,15 @@ fn an_account_works_also_without_a_lamp_of_its_own() {
 }
 
 #[test]
-fn an_event_socket_has_a_warning_and_no_text_has_a_password() {
+fn a_public_event_socket_has_a_warning_and_no_text_has_a_password() {
     let socket = json!({ "server": "pbx.test", "password": "hunter3" });
     let pbx = entry(json!({ "user": "198", "password": "hunter2", "event_socket": socket }));
-    let answers = PbxAnswers { control: Some(Ok(None)), ..PbxAnswers::default() };
+    let at = |address: [u8; 4]| PbxAnswers {
+        control: Some(Ok(None)),
+        control_addresses: vec![address.into()],
+        ..PbxAnswers::default()
+    };
+    let answers = at([198, 51, 100, 7]);
 
     let all = format!(
         "{:?} {:?}",
@@ -67,6 +72,7 @@ fn an_event_socket_has_a_warning_and_no_text_has_a_password() {
     );
 
     assert_eq!(verdicts(&pbx, &answers, "event_socket"), [Works, Warning]);
+    assert_eq!(verdicts(&pbx, &at([10, 0, 0, 7]), "event_socket"), [Works]);
     assert!(all.contains("no TLS") && all.contains("[198]") && !all.contains("hunter"), "{all}");
 }
 
@@ -79,6 +85,68 @@ fn a_link_that_works_has_no_lines_to_paste() {
         let lines = lines_to_paste(&pbx, PbxKind::Asterisk, &answers.findings(&pbx, &[]));
 
         assert_eq!(lines.iter().any(|lines| lines.place.contains("AMI")), control.is_err());
+    }
+}
+
+#[test]
+fn an_upstream_that_works_has_no_warning_and_fails_if_it_answers_from_another_address() {
+    let pbx = entry(json!({ "upstream": true, "vouches": true }));
+    let mut answers = of_asterisk();
+
+    let findings = answers.findings(&pbx, &["acme.test".into()]);
+    assert!(findings.iter().all(|finding| matches!(finding.verdict, Works | Missing)), "{findings:?}");
+    assert!(format!("{findings:?}").contains("vedette ctl policy acme.test block EXTENSION@acme.test"));
+
+    answers.servers[0].address = "127.0.0.1:5060".parse().unwrap();
+    assert_eq!(verdicts(&pbx, &answers, "upstream"), [Fails]);
+}
+
+#[test]
+fn an_upstream_that_asks_for_no_password_has_a_warning() {
+    let answers = PbxAnswers { register: answer("403 Forbidden"), ..of_asterisk() };
+
+    assert_eq!(
+        verdicts(&entry(json!({ "upstream": true })), &answers, "upstream"),
+        [Works, Warning, Missing]
+    );
+}
+
+#[test]
+fn extensions_that_need_other_settings_are_named_and_get_lines() {
+    let plain = AmiEndpoint::default();
+    let endpoints = [
+        ("101", AmiEndpoint { protocol: Some("udp"), ..plain.clone() }, [192, 168, 1, 7]),
+        ("102", AmiEndpoint { protocol: Some("tls"), ..plain.clone() }, [192, 168, 1, 8]),
+        ("103", plain.clone(), [198, 51, 100, 7]),
+        ("104", AmiEndpoint { has_media_address: true, ..plain.clone() }, [198, 51, 100, 8]),
+        ("105", AmiEndpoint { is_barred_from_watching: true, ..plain }, [192, 168, 1, 9]),
+    ];
+    let answers = PbxAnswers {
+        phones: endpoints
+            .iter()
+            .map(|(name, _, source)| ((*name).to_owned(), vec![IpAddr::from(*source)]))
+            .collect(),
+        endpoints: Some(Ok(endpoints.map(|(name, endpoint, _)| (name.to_owned(), endpoint)).into())),
+        can_bar_watchers: true,
+        ..of_asterisk()
+    };
+
+    let findings = answers.of_endpoints(&entry(json!({ "upstream": true })));
+    let lines = answers.lines_for_endpoints();
+
+    let named: Vec<_> = findings.iter().map(|(verdict, text)| (*verdict, &text[..4])).collect();
+    assert_eq!(named, [(Warning, "102:"), (Warning, "103:"), (Works, "105:")]);
+    assert_eq!(lines[0].text, "[102](+type=endpoint)\ntransport =");
+    assert!(lines[1].text.starts_with("[103](+type=endpoint)\nmedia_address = "));
+}
+
+fn of_asterisk() -> PbxAnswers {
+    let address = "10.0.0.20:5060".parse().unwrap();
+    PbxAnswers {
+        servers: vec![RemoteServer { transport: Transport::Udp, address, host: "pbx.test".into() }],
+        options: answer("401 Unauthorized\r\nServer: Asterisk PBX 22\r\nVedette-Source: 10.0.0.20:5060"),
+        register: answer("401 Unauthorized\r\nWWW-Authenticate: Digest realm=\"asterisk\", nonce=\"1\""),
+        ..PbxAnswers::default()
     }
 }
 

@@ -1,9 +1,10 @@
-//! Lists the extensions of a PBX that have phones, with the names in their caller ids. It uses a connection of its own.
+//! Lists the extensions of a PBX that have phones, with the names in their caller ids or the settings of their endpoints. It uses a connection of its own.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use super::AmiSessionSettings;
+use super::endpoints::{AmiEndpoint, EndpointReading};
 use super::message::{Action, AmiFramer, AmiMessage, unescaped};
 use super::session::login;
 use crate::names::{is_name, shortened};
@@ -21,13 +22,17 @@ pub struct AmiListing {
     /// The hints above a limit.
     dropped: usize,
     listed: ListedExtensions,
-    output: Option<Action>,
+    /// `None` if the names are read.
+    endpoints: Option<EndpointReading>,
+    output: Vec<Action>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ListedExtensions {
     /// By extension. A name is empty if the PBX has none.
     pub names: BTreeMap<String, String>,
+    /// By the name with which a phone logs in; only from [`AmiListing::with_endpoints`].
+    pub endpoints: BTreeMap<String, AmiEndpoint>,
     /// What was left out, and why.
     pub warnings: Vec<String>,
 }
@@ -39,6 +44,7 @@ enum Step {
     Login,
     Hints,
     Name(String),
+    Endpoints,
 }
 
 const MAX_TEXT: usize = 128;
@@ -57,8 +63,17 @@ impl AmiListing {
             phones: BTreeMap::new(),
             dropped: 0,
             listed: ListedExtensions::default(),
-            output: None,
+            endpoints: None,
+            output: Vec::new(),
         }
+    }
+
+    /// Reads the settings of endpoints in place of the names: of those in the hints, and of these, which may have no hint.
+    pub fn with_endpoints(mut self, names: &[String]) -> AmiListing {
+        let mut endpoints = EndpointReading::new(self.settings.max_names);
+        names.iter().for_each(|name| endpoints.add(name));
+        self.endpoints = Some(endpoints);
+        self
     }
 
     /// Returns the extensions once all their names are known.
@@ -79,9 +94,9 @@ impl AmiListing {
         Ok(None)
     }
 
-    /// One action is open at a time, so all have the same id.
+    /// Asterisk answers actions in their order, so all have the same id.
     pub fn poll_output(&mut self) -> Option<String> {
-        self.output.take().map(|action| action.finish(1))
+        (!self.output.is_empty()).then(|| self.output.drain(..).map(|action| action.finish(1)).collect())
     }
 
     /// Returns whether the list is complete.
@@ -101,8 +116,14 @@ impl AmiListing {
             (Step::Hints, "ExtensionStatus", _) => self.add(message),
             (Step::Hints, "ExtensionStateListComplete", _) => {
                 self.choose_people();
-                return Ok(self.ask_name());
+                let Some(endpoints) = &mut self.endpoints else { return Ok(self.ask_name()) };
+                let names = self.phones.values().flatten().filter_map(|phone| phone.strip_prefix("PJSIP/"));
+                names.for_each(|name| endpoints.add(name));
+                endpoints.begin(self.listed.names.keys().cloned().collect());
+                self.step = Step::Endpoints;
+                return Ok(self.ask_endpoints(None));
             }
+            (Step::Endpoints, "", _) => return Ok(self.ask_endpoints(Some(message))),
             (Step::Name(extension), "", _) => {
                 let name = name_in(message.get("Value"), &extension);
                 self.listed.names.insert(extension, name);
@@ -185,8 +206,20 @@ impl AmiListing {
         false
     }
 
+    /// Takes a response, if there is one. Returns whether nothing is left to ask.
+    fn ask_endpoints(&mut self, response: Option<&AmiMessage>) -> bool {
+        let Some(endpoints) = &mut self.endpoints else { return true };
+        if let Some(response) = response {
+            endpoints.handle_response(response);
+        }
+        self.output.extend(std::iter::from_fn(|| endpoints.poll_action()));
+        let Some(read) = endpoints.poll_result() else { return false };
+        self.listed.endpoints = read;
+        true
+    }
+
     fn ask(&mut self, step: Step, action: Action) {
-        (self.step, self.output) = (step, Some(action));
+        (self.step, self.output) = (step, vec![action]);
     }
 }
 

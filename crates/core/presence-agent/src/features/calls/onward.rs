@@ -4,6 +4,7 @@
 //! for the call rules as it does for a call of the upstream. A SUBSCRIBE for a name that nothing here knows goes to the upstream.
 
 use bytes::Bytes;
+use document_kinds::DocumentKind;
 use placement::PresentityKey;
 use presence::format::pidf::{Basic, Document, DocumentLimits};
 use presence::package;
@@ -13,6 +14,7 @@ use sip::{Message, Name};
 use crate::auth::Authorisation;
 use crate::context::Context;
 use crate::requests::call::CallRequest;
+use crate::requests::client_request::ClientRequest;
 use crate::requests::responses::Refusal;
 use crate::requests::subscribe::{SubscribeKind, SubscribeRequest, supports_lists};
 use crate::shard::{Presentity, WatcherStatus, route_flow};
@@ -93,20 +95,46 @@ pub(crate) fn phones(cx: &Context<'_>, user: &PresentityKey) -> Onward {
     Onward { user: user.to_string(), phones }
 }
 
-/// Returns whether a subscription is for a lamp that only the upstream can know, such as a parking slot, or for a list that it may have.
+/// Returns whether a subscription is for lamps of others, from a phone that its PBX lets watch no colleague.
+pub(crate) fn is_barred_by_pbx(
+    cx: &Context<'_>,
+    client: &ClientRequest,
+    subscribe: &SubscribeRequest,
+) -> bool {
+    // The PBX chooses its limits by From, so an alias does not share those of its user.
+    let Some(sender) = &client.sender else { return false };
+    let documents = cx.env.tenancy.catalogue.documents();
+    is_lamp(subscribe)
+        && (subscribe.is_list() || subscribe.presentity != *sender)
+        && documents
+            .get(&PresentityKey::of_domain(sender.domain()), DocumentKind::BarredWatchers)
+            .is_some_and(|barred| document_kinds::is_barred_watcher(&barred.document, &sender.user()))
+}
+
+/// Returns whether only the upstream can answer a subscription: it is for a parking slot, for what may be a list of the upstream, or
+/// from a phone that the upstream limits.
 pub(crate) fn is_for_upstream(
     cx: &mut Context<'_>,
-    request: &Message,
+    client: &ClientRequest,
     subscribe: &SubscribeRequest,
     watcher: &str,
     billing: &Authorisation,
     pbx: Option<&Pbx>,
 ) -> bool {
+    let can_be_relayed = Offer::of(&client.request) == Some(Offer::Upstream)
+        && is_lamp(subscribe)
+        && subscribe.kind != SubscribeKind::InDialog
+        && !subscribe.is_list()
+        // A copy of a request that was served here.
+        && cx.shard.subscription_of(&subscribe.local_tag).is_none();
+    if !can_be_relayed {
+        return false;
+    }
     let has_account = pbx.is_some_and(|pbx| pbx.remote.is_some());
     let is_unknown_here = match pbx {
         Some(pbx) if !pbx.is_upstream => false,
         // The managers subscribe there themselves, but only to single lamps. Only the PBX knows whether a name is one of its lists.
-        Some(_) if has_account => billing.unknown_presentity && supports_lists(request),
+        Some(_) if has_account => billing.unknown_presentity && supports_lists(&client.request),
         _ if billing.unknown_presentity => true,
         // The phone of an account may register directly at the PBX.
         Some(pbx) => pbx.is_only_upstream() && subscribe.package.name == package::DIALOG,
@@ -117,18 +145,17 @@ pub(crate) fn is_for_upstream(
             user.registers_here_until.is_some() || user.is_reachable() || !user.publications.is_empty();
         has_phone || billing.unknown_presentity && user.has_state()
     };
-    let can_be_relayed = is_unknown_here
-        && Offer::of(request) == Some(Offer::Upstream)
-        && [package::PRESENCE, package::DIALOG].contains(&subscribe.package.name)
-        && subscribe.kind != SubscribeKind::InDialog
-        && !subscribe.is_list()
-        // A copy of a request that was served here.
-        && cx.shard.subscription_of(&subscribe.local_tag).is_none()
-        && !cx.shard.presentity(&subscribe.presentity).is_some_and(has_lamp_here);
-    if !can_be_relayed || billing.unknown_presentity && !has_account {
-        return can_be_relayed;
+    let lacks_lamp =
+        is_unknown_here && !cx.shard.presentity(&subscribe.presentity).is_some_and(has_lamp_here);
+    if lacks_lamp && billing.unknown_presentity && !has_account {
+        return true;
     }
     // The PBX would show what the rules hide.
-    !subscribe.is_pending()
+    (lacks_lamp || is_barred_by_pbx(cx, client, subscribe))
+        && !subscribe.is_pending()
         && cx.gate.shows_everything(watcher, &billing.addresses, subscribe.presentity.as_str())
+}
+
+fn is_lamp(subscribe: &SubscribeRequest) -> bool {
+    [package::PRESENCE, package::DIALOG].contains(&subscribe.package.name)
 }

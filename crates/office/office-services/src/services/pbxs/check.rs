@@ -1,13 +1,19 @@
 //! Tries each part of a PBX, within the time of one request of the API and the limit of failed log-ins.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use control_link::AmiEndpoint;
+use futures_util::future::join_all;
 use metrics::counter;
 use parking_lot::Mutex;
 use pbx::CheckedPbx;
 use pbx::check::{CheckAllowance, CheckFinding, CheckVerdict, PbxAnswers, PbxResponse, lines_to_paste};
+use placement::PresentityKey;
+use presence_agent::api::{ApiReply, ApiRequest};
+use presence_agent::shard::{Capability, route_flow};
 use proto::v1;
 use sip::PbxKind;
 use sip::remote::RemoteServer;
@@ -19,6 +25,7 @@ use tonic::{Code, Status};
 
 use super::unvouched;
 use crate::state::{OfficeApi, OfficeLink};
+use crate::tasks::barred_watchers::vouched_names;
 
 pub struct PbxChecker {
     running: Semaphore,
@@ -33,6 +40,8 @@ const MAX_RUNNING: usize = 32;
 const MAX_FAILED_LOGINS: usize = 2;
 const MAX_CHECKS_OF_TENANTS: usize = 10;
 const MAX_UNVOUCHED: usize = 3;
+/// The users whose phones are looked up at once.
+const MAX_LOOKUPS: usize = 64;
 /// Below the time for which an API server waits.
 const CHECK_TIME: Duration = Duration::from_millis(3200);
 /// Well below the deadline of a write.
@@ -48,16 +57,18 @@ impl PbxChecker {
             return Err(refused(Code::ResourceExhausted, error, "retry in a few seconds"));
         };
         let deadline = Instant::now() + CHECK_TIME;
-        let (mut answers, control, unvouched) = tokio::join!(
+        let (of_sip, of_control, unvouched) = tokio::join!(
             self.try_sip(api, &pbx, deadline),
-            self.try_control(api, &pbx, deadline),
+            self.read_by_control(link, api, &pbx, deadline),
             unvouched_phones(link, api, &pbx, deadline),
         );
-        answers.control = control;
+        let PbxAnswers { servers, options, register, subscribe, .. } = of_sip;
+        let answers = PbxAnswers { servers, options, register, subscribe, ..of_control };
 
         let kind = answers.kind(&pbx);
         let findings = answers.findings(&pbx, &api.domains()?);
-        let lines = kind.map(|kind| lines_to_paste(&pbx, kind, &findings)).unwrap_or_default().into_iter();
+        let lines = kind.map(|kind| lines_to_paste(&pbx, kind, &findings)).unwrap_or_default();
+        let lines = answers.lines_for_endpoints().into_iter().chain(lines);
         let findings = findings
             .into_iter()
             .chain(overridden_upstream(api, &pbx))
@@ -82,12 +93,13 @@ impl PbxChecker {
         if pbx.server.is_none() {
             return PbxAnswers::default();
         }
-        let (server, response) = match in_time(deadline, self.find_server(api, pbx)).await {
+        let (server, others, response) = match in_time(deadline, self.find_server(api, pbx)).await {
             Ok(found) => found,
             Err(reason) => return PbxAnswers { options: Some(Err(reason)), ..PbxAnswers::default() },
         };
-        let mut answers = PbxAnswers { options: Some(Ok(response)), ..PbxAnswers::default() };
-        if pbx.settings.vouches {
+        let servers = [server.clone()].into_iter().chain(others).collect();
+        let mut answers = PbxAnswers { servers, options: Some(Ok(response)), ..PbxAnswers::default() };
+        if pbx.settings.upstream {
             answers.register = Some(in_time(deadline, api.pbx_client.query_bindings(pbx, &server)).await);
         }
         if pbx.is_subscribed() {
@@ -98,15 +110,16 @@ impl PbxChecker {
 
     /// Returns the kind of a PBX that answers at once.
     pub async fn propose_kind(&self, api: &OfficeApi, pbx: &CheckedPbx) -> Option<PbxKind> {
-        let (_, response) = timeout(PROPOSAL_TIME, self.find_server(api, pbx)).await.ok()?.ok()?;
+        let (.., response) = timeout(PROPOSAL_TIME, self.find_server(api, pbx)).await.ok()?.ok()?;
         PbxAnswers { options: Some(Ok(response)), ..PbxAnswers::default() }.kind(pbx)
     }
 
+    /// Returns the first server that answers, the other servers, and the answer.
     async fn find_server(
         &self,
         api: &OfficeApi,
         pbx: &CheckedPbx,
-    ) -> Result<(RemoteServer, PbxResponse), String> {
+    ) -> Result<(RemoteServer, Vec<RemoteServer>, PbxResponse), String> {
         if let Some(hold) = api.integrations.egress.hold() {
             return Err(hold.to_string());
         }
@@ -121,7 +134,9 @@ impl PbxChecker {
                 self.take(&self.checks_of_tenants, &host.to_string(), "this PBX was checked too often")?;
             }
         }
-        api.pbx_client.options(pbx, &resolved.servers).await
+        let (server, response) = api.pbx_client.options(pbx, &resolved.servers).await?;
+        let others = resolved.servers.into_iter().filter(|other| *other != server).collect();
+        Ok((server, others, response))
     }
 
     /// A log-in without an answer stays counted: the PBX may have refused it.
@@ -145,6 +160,41 @@ impl PbxChecker {
             hub.count_failure(server.address.ip()).await;
         }
         Ok(response)
+    }
+
+    /// Returns the answers that do not come by SIP.
+    async fn read_by_control(
+        &self,
+        link: &OfficeLink,
+        api: &OfficeApi,
+        pbx: &Arc<CheckedPbx>,
+        deadline: Instant,
+    ) -> PbxAnswers {
+        let all = &api.integrations.pbx_settings;
+        let mut answers = PbxAnswers {
+            control: self.try_control(api, pbx, deadline).await,
+            can_bar_watchers: api.has(Capability::BarredWatchers),
+            ..PbxAnswers::default()
+        };
+        if let Some(destination) = pbx.control_destination()
+            && let Ok(resolved) =
+                timeout_at(deadline, all.resolver.resolve(destination, pbx.guard.as_ref())).await
+        {
+            answers.control_addresses = resolved.servers.iter().map(|server| server.address.ip()).collect();
+        }
+        // After a refused log-in another one would bring a ban closer.
+        if !matches!(answers.control, Some(Ok(_))) || !pbx.has_ami() || !pbx.settings.upstream {
+            return answers;
+        }
+        let domain = &pbx.settings.domain;
+        let names = vouched_names(api).remove(domain).unwrap_or_default();
+        let listed = timeout_at(deadline, pbx::list_endpoints(pbx.clone(), all, &names)).await;
+        let endpoints = listed.unwrap_or_else(|_| Err("the PBX does not answer in time".to_owned()));
+        if let Ok(endpoints) = &endpoints {
+            answers.phones = phones_of(link, api, domain, endpoints, deadline).await;
+        }
+        answers.endpoints = Some(endpoints);
+        answers
     }
 
     async fn try_control(
@@ -193,6 +243,36 @@ impl Default for PbxChecker {
             checks_of_tenants: Mutex::new(CheckAllowance::new(MAX_CHECKS_OF_TENANTS)),
         }
     }
+}
+
+/// Returns the addresses of the phones with a vouch, from the groups that answer in time.
+async fn phones_of(
+    link: &OfficeLink,
+    api: &OfficeApi,
+    domain: &str,
+    endpoints: &BTreeMap<String, AmiEndpoint>,
+    deadline: Instant,
+) -> BTreeMap<String, Vec<IpAddr>> {
+    let names: Vec<_> = endpoints.keys().cloned().collect();
+    let mut phones = BTreeMap::new();
+    for names in names.chunks(MAX_LOOKUPS) {
+        let mut calls = Vec::new();
+        for name in names {
+            let user = PresentityKey::of(&format!("sip:{name}@{domain}"));
+            calls.push(async move {
+                let user = user?;
+                link.call(api.demux.group_of(&user), ApiRequest::Vouches(user)).await.ok()
+            });
+        }
+        let Ok(replies) = timeout_at(deadline, join_all(calls)).await else { break };
+        for (name, reply) in names.iter().zip(replies) {
+            if let Some(ApiReply::Vouches(vouches)) = reply {
+                let flows = vouches.routes.iter().filter_map(|route| route_flow(route));
+                phones.insert(name.clone(), flows.map(|flow| flow.remote.ip()).collect());
+            }
+        }
+    }
+    phones
 }
 
 /// Returns a warning if the settings of the dispatchers have an upstream for the domain of the entry.

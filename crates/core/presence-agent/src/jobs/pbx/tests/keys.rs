@@ -54,6 +54,33 @@ fn with_an_account_a_name_that_may_be_a_list_of_the_pbx_is_relayed() {
 }
 
 #[test]
+fn a_phone_that_its_pbx_lets_watch_no_colleague_gets_no_lamp_from_the_managers() {
+    let mut office = beside(Pbx { is_upstream: true, ..pbx() });
+    let barred = crate::api::SetDocument {
+        key: PresentityKey::of_domain("lab.test"),
+        kind: document_kinds::DocumentKind::BarredWatchers,
+        document: document_kinds::barred_watchers([&*key(BOB).user()]),
+        replaces: presence::position::Position(0),
+        write: Write::internal(),
+    };
+    office.input(Input::Api(ApiTicket(1), ApiRequest::SetInCatalogue(barred)));
+
+    for (watcher, name, has_upstream, status) in [
+        (BOB, DESK, true, RELAYED),
+        (BOB, DESK, false, 403),
+        (BOB, BOB, false, HERE),
+        (DESK, BOB, false, HERE),
+    ] {
+        office.has_upstream = has_upstream;
+        office.subscribe(watcher, name, "Event: dialog\r\n", "");
+        assert_eq!(office.status, status, "{watcher} watches {name}");
+    }
+    office.has_upstream = true;
+    office.watch_list(BOB, &[DESK]);
+    assert_eq!(office.status, 403);
+}
+
+#[test]
 fn with_an_account_a_parking_key_lights_alone_and_in_a_list() {
     let mut office = beside(Pbx { is_upstream: true, ..pbx() });
     office.has_upstream = true;
