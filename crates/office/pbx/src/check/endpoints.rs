@@ -1,7 +1,7 @@
 //! The extensions whose phones behave differently behind a dispatcher, by their settings at the PBX.
 
 use control_link::AmiEndpoint;
-use sip::PbxKind;
+use sip::{PbxKind, Transport};
 
 use super::{CheckVerdict, LinesToPaste, PbxAnswers, is_public, missing, warning, works};
 use crate::checked::CheckedPbx;
@@ -81,13 +81,16 @@ impl PbxAnswers {
         found
     }
 
-    /// Asterisk does not send to the dispatcher's Contact if the endpoint is fixed to a transport of another protocol.
+    /// Asterisk uses the fixed transport of an endpoint towards the dispatcher's address too, whatever protocol that port has.
     fn with_other_protocol(&self) -> Vec<&str> {
-        let Some(server) = self.servers.first() else { return Vec::new() };
-        let used = server.transport.to_string();
-        self.endpoints_where(|_, endpoint| {
-            endpoint.protocol.is_some_and(|fixed| !fixed.eq_ignore_ascii_case(&used))
-        })
+        let accepted: &[&str] = match self.servers.first().map(|server| server.transport) {
+            None => return Vec::new(),
+            // A listener for UDP takes TCP at the same port.
+            Some(Transport::Udp) => &["udp", "tcp"],
+            Some(Transport::Tls) => &["tls"],
+            Some(_) => &["tcp"],
+        };
+        self.endpoints_where(|_, endpoint| endpoint.protocol.is_some_and(|fixed| !accepted.contains(&fixed)))
     }
 
     /// Asterisk chooses the address in its SDP by the next hop of the signalling, which is the dispatcher.

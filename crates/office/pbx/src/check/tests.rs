@@ -115,7 +115,7 @@ fn an_upstream_that_asks_for_no_password_has_a_warning() {
 fn extensions_that_need_other_settings_are_named_and_get_lines() {
     let plain = AmiEndpoint::default();
     let endpoints = [
-        ("101", AmiEndpoint { protocol: Some("udp"), ..plain.clone() }, [192, 168, 1, 7]),
+        ("101", AmiEndpoint { protocol: Some("tcp"), ..plain.clone() }, [192, 168, 1, 7]),
         ("102", AmiEndpoint { protocol: Some("tls"), ..plain.clone() }, [192, 168, 1, 8]),
         ("103", plain.clone(), [198, 51, 100, 7]),
         ("104", AmiEndpoint { has_media_address: true, ..plain.clone() }, [198, 51, 100, 8]),
