@@ -55,6 +55,8 @@ pub enum Capability {
     SharedStatus,
     /// A stored connector can have the setting `read`.
     TeamsReading,
+    /// The catalogue has the users whom their PBX lets watch no colleague.
+    BarredWatchers,
 }
 
 impl Level {
@@ -94,7 +96,7 @@ impl Capability {
             RequestBranches | Rebalancing | DialogValues => Level::SECOND,
             Watches | CallRulesOnKeys | RemovablePublications | People | LateRefreshes => Level::THIRD,
             TwoClocks | Makers | Admissions | Catalogue => Level::FOURTH,
-            Flows | Merges | SharedStatus | TeamsReading => Level::FIFTH,
+            Flows | Merges | SharedStatus | TeamsReading | BarredWatchers => Level::FIFTH,
         }
     }
 }

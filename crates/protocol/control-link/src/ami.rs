@@ -10,8 +10,10 @@
 //! | `queues` | the agents of queues, and their pauses |
 //! | `do_not_disturb` | sets and ends that of FreePBX |
 //! | `listing` | the extensions with their names, for an import of people |
+//! | `endpoints` | the settings of PJSIP's endpoints, which `listing` can read in place of the names |
 
 mod do_not_disturb;
+mod endpoints;
 mod extensions;
 mod lamps;
 mod listing;
@@ -20,6 +22,7 @@ mod parking;
 mod queues;
 mod session;
 
+pub use endpoints::AmiEndpoint;
 pub use lamps::LampSettings;
 pub use listing::{AmiListing, ListedExtensions};
 pub use queues::QueueSettings;

@@ -1,6 +1,6 @@
 //! Tells the formats of a file apart, and reads it as a table.
 
-use encoding_rs::Encoding;
+use encoding_rs::{Encoding, WINDOWS_1252};
 use icu_normalizer::ComposingNormalizerBorrowed;
 use settings::Problem;
 
@@ -73,5 +73,17 @@ impl<'a> Content<'a> {
             Content::Workbook(bytes) => workbook::read(bytes, header),
             Content::Text { text, .. } => csv_file::read(text, header),
         }
+    }
+}
+
+/// Repairs UTF-8 that a spreadsheet has read as Windows-1252 and saved again: `MÃ¼ller` is `Müller`. No real name is such a byte sequence.
+pub fn as_typed(text: String) -> String {
+    if text.is_ascii() {
+        return text;
+    }
+    let (bytes, _, has_other_letters) = WINDOWS_1252.encode(&text);
+    match std::str::from_utf8(&bytes) {
+        Ok(typed) if !has_other_letters => typed.to_owned(),
+        _ => text,
     }
 }
