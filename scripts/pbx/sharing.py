@@ -2,13 +2,15 @@
 
 import re
 import tomllib
+import urllib.parse
+import urllib.request
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 from typing import Any
 
 from asterisk import Asterisk
-from cluster import Cluster
+from cluster import TOKEN, Cluster
 from keys import DeskPhone
 from lab import DOMAIN, PBX, VEDETTE, check, check_stays, require, snippet
 from links import expect_status, start_phones
@@ -38,7 +40,8 @@ def one_do_not_disturb() -> None:
         check_stays(f"{claim}: no side sets it back", lambda: (cluster.status_of("103") == "donotdisturb") == is_on)
 
     sides: dict[str, Callable[[bool], object]] = {
-        "Vedette": lambda is_on: cluster.choose("103", "dnd" if is_on else "available"),
+        "the page": lambda is_on: choose_on_page(cluster, "103", "donotdisturb" if is_on else "available"),
+        "the API": lambda is_on: cluster.choose("103", "dnd" if is_on else "available"),
         "the PBX": lambda is_on: dial(pbx, "78103" if is_on else "79103"),
     }
     for setter, set_at in sides.items():
@@ -119,6 +122,19 @@ def start(rights: str, entry: str, *recipes: str) -> tuple[Asterisk, Cluster]:
     settings["ami"] |= tomllib.loads(snippet(entry))["manager"]["pbxs"]["ami"]
     cluster.api("PUT", f"/v1/pbxs/{DOMAIN}", settings)
     return pbx, cluster
+
+
+def choose_on_page(cluster: Cluster, user: str, status: str) -> None:
+    browser = urllib.request.build_opener(urllib.request.HTTPCookieProcessor())
+
+    def send(page: str, action: str, **fields: str) -> None:
+        html = browser.open(cluster.url + page).read().decode()
+        fields["form"] = re.findall(r'name="form" value="([^"]*)"', html)[0]
+        browser.open(cluster.url + action, urllib.parse.urlencode(fields).encode()).close()
+
+    who = f"{user}@{DOMAIN}"
+    send("/login", "/login", token=TOKEN)
+    send(f"/me?who={who}", "/me/status", who=who, status=status)
 
 
 def dial(pbx: Asterisk, code: str) -> None:

@@ -32,7 +32,7 @@ use self::forwarding::{BadField, CallFields};
 use self::names::ColleagueNames;
 use self::next_call::NextCall;
 use self::own_calendar::CalendarFields;
-use self::sources::{Device, Past, chosen, devices, is_quiet_at_pbx, own_note, past, shows_phone};
+use self::sources::{Device, Past, chosen, devices, is_quiet, is_quiet_at_pbx, own_note, past, shows_phone};
 pub use self::status::{Choice, Duration, StatusChange, choices, durations};
 use self::status::{ENDS, seconds_to_end};
 use super::approval::{self, Approval};
@@ -196,7 +196,7 @@ async fn page(
         after_hours: calls.target_after_hours().map(|target| target.uri(who.domain())),
         is_do_not_disturb: Status::parse(&state.status) == Some(Status::DoNotDisturb),
         is_pbx_down,
-        is_ignored: ignored.is_some(),
+        is_ignored: ignored.is_some() && !is_quiet_at_pbx(&sources.sources),
         is_direct: details.as_ref().is_some_and(|details| details.pbx_calls_directly),
         lacks_phone: details.as_ref().is_some_and(|details| details.phones.is_empty())
             && !sources.sources.iter().any(shows_phone),
@@ -289,7 +289,7 @@ async fn page(
         problem,
         is_outweighed,
         doubts,
-        is_quiet_at_pbx: is_quiet_at_pbx(&sources.sources),
+        is_quiet_at_pbx: is_quiet_at_pbx(&sources.sources) && !chosen.is_some_and(is_quiet),
         is_open_to_colleagues,
         waiting,
         watching: watching.collect(),

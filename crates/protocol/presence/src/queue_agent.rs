@@ -1,7 +1,7 @@
 //! What a user does in the call queues of a PBX. It is an element of the presence document, so the rules decide who sees it, as they do
 //! for the activities.
 
-use crate::format::markup::Namespace;
+use crate::format::markup::{Namespace, Node};
 use crate::format::pidf::{Document, DocumentLimits};
 use crate::status::Status;
 use crate::time::Timestamp;
@@ -32,7 +32,7 @@ impl QueueAgent {
             return None;
         }
         let document = Document::parse(document, &DocumentLimits::COMPOSED).ok()?;
-        let element = document.extensions().find(|element| element.is(Namespace::Vedette, ELEMENT))?;
+        let element = document.extensions().find(|element| QueueAgent::is_element(*element))?;
         let attribute = |name| element.attribute(name).unwrap_or_default();
         Some(QueueAgent {
             queues: attribute("queues")
@@ -44,6 +44,10 @@ impl QueueAgent {
             reason: attribute("reason").into_owned(),
             since: attribute("since").parse().ok().map(Timestamp),
         })
+    }
+
+    pub(crate) fn is_element(element: Node) -> bool {
+        element.is(Namespace::Vedette, ELEMENT)
     }
 
     /// Returns the document of a status with this agent.
@@ -67,7 +71,7 @@ impl QueueAgent {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::compositor::{Contribution, compose};
+    use crate::compositor::{Contribution, SourceOrigin, compose};
 
     #[test]
     fn an_agent_is_read_from_the_composed_document_and_its_reason_stays_text() {
@@ -84,5 +88,18 @@ mod tests {
             QueueAgent::of(&Status::document(Some(Status::Away), "sip:a@b", Some(":agent x"), &[])),
             None
         );
+    }
+
+    #[test]
+    fn a_phone_cannot_replace_what_the_pbx_reports() {
+        let entity = "sip:101@lab.test";
+        let of_pbx = Status::document(Some(Status::Available), entity, None, &[]);
+        let of_phone = QueueAgent::default().document(Status::Available, entity, "");
+        let sources = [
+            Contribution { scope: "pbx", document: &of_pbx, origin: SourceOrigin::Pbx, newest: 1 },
+            Contribution { scope: "phone", document: &of_phone, origin: SourceOrigin::Device, newest: 2 },
+        ];
+
+        assert_eq!(QueueAgent::of(&compose(entity, &sources, false).document), None);
     }
 }

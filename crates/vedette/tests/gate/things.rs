@@ -107,7 +107,7 @@ pub const RIGHTS: &[Row] = &[
     //  thing            markers                                      sees                                                  may see
     row(Availability,    OPEN,                                        &[KEEPERS, FRIENDS, FOLLOWERS, &[AvailabilityOnly, AvailabilityToken]],  &[]),
     row(Status,          BUSY,                                        &[KEEPERS, FRIENDS, FOLLOWERS],                       &[]),
-    row(Agent,           &["marker-pause"],                           &[KEEPERS, FRIENDS, FOLLOWERS],                       &[]),
+    row(Agent,           &["marker-pause"],                           &[KEEPERS, FRIENDS, &[LocalProgram, ColleaguesToken]], &[&[TenantsWebhook]]),
     // The note is the reason with which a call is refused.
     row(Note,            &["marker-note", "marker-phone-note", "marker-permanent"], &[KEEPERS, FRIENDS, FOLLOWERS], &[&[PbxToken]]),
     row(MeetingTitle,    &["marker-meeting"],                         &[KEEPERS, &[LocalProgram]],                          &[FRIENDS, FOLLOWERS]),

@@ -45,12 +45,15 @@ pub fn shows_phone(source: &v1::Source) -> bool {
         || SourceOrigin::of_source(&source.source) == SourceOrigin::Pbx && is_presence && !is_offline
 }
 
-/// Returns whether the PBX reports a do not disturb that the person has not chosen here.
+pub fn is_quiet(source: &v1::Source) -> bool {
+    Status::parse(&source.status) == Some(Status::DoNotDisturb)
+}
+
+/// Returns whether the PBX reports do not disturb, and so refuses the calls.
 pub fn is_quiet_at_pbx(sources: &[v1::Source]) -> bool {
-    let is_quiet = |source: &v1::Source| Status::parse(&source.status) == Some(Status::DoNotDisturb);
     let mut of_pbx =
         sources.iter().filter(|source| SourceOrigin::of_source(&source.source) == SourceOrigin::Pbx);
-    of_pbx.any(is_quiet) && !chosen(sources).is_some_and(is_quiet)
+    of_pbx.any(is_quiet)
 }
 
 /// Leaves out the calls. A PBX has a source for each link and event package, and is shown once, with its newest status.

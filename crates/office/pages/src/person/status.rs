@@ -99,9 +99,9 @@ impl StatusChange {
         let of = |origin| {
             sources.iter().map(String::as_str).filter(move |name| SourceOrigin::of_source(name) == origin)
         };
-        // A calendar sets its source again after a restart, so only a stored choice ends the meeting.
-        let written =
-            if is_plain { of(SourceOrigin::Calendar).next().map(|_| FEATURE_CODE) } else { Some(SOURCE) };
+        // The sources of a calendar and of a PBX cannot be removed here, so only a stored choice ends their meeting or do not disturb.
+        let mut reported = of(SourceOrigin::Calendar).chain(of(SourceOrigin::Pbx));
+        let written = if is_plain { reported.next().map(|_| FEATURE_CODE) } else { Some(SOURCE) };
         if let Some(source) = written {
             let request = v1::PublishRequest {
                 source: source.to_owned(),

@@ -136,10 +136,12 @@ impl EndpointReading {
         if !self.open.is_empty() || !self.unasked.is_empty() {
             return None;
         }
+        // If no phone can watch at the PBX, its hints are there only for the control link, and the contexts bar no phone.
+        let is_any_watching = self.contexts.values().any(|has_hints| *has_hints);
         let without_hints: BTreeSet<_> = self
             .contexts
             .iter()
-            .filter(|(_, has_hints)| !**has_hints)
+            .filter(|(_, has_hints)| is_any_watching && !**has_hints)
             .map(|(name, _)| name.as_str())
             .collect();
         let existing = self.endpoints.iter().filter(|(_, settings)| !settings.context.is_empty());
@@ -218,6 +220,13 @@ mod tests {
         let barred: Vec<_> =
             endpoints.iter().map(|(name, one)| (name.as_str(), one.is_barred_from_watching)).collect();
         assert_eq!(barred, [("101", true), ("102", true), ("103", false)]);
+    }
+
+    #[test]
+    fn contexts_bar_no_endpoint_if_none_of_them_has_hints() {
+        let endpoints = read(|action| if action.contains(",context)") { "Value: phones" } else { "Value: " });
+
+        assert!(!endpoints.is_empty() && endpoints.values().all(|one| !one.is_barred_from_watching));
     }
 
     #[test]

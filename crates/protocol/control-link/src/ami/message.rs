@@ -90,8 +90,8 @@ impl Action {
         self
     }
 
-    pub fn is(&self, name: &str) -> bool {
-        self.0.lines().next().and_then(|line| line.strip_prefix("Action: ")) == Some(name)
+    pub fn name(&self) -> &str {
+        self.0.lines().next().and_then(|line| line.strip_prefix("Action: ")).unwrap_or_default()
     }
 
     pub fn finish(self, id: u64) -> String {

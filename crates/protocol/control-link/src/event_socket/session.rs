@@ -368,7 +368,6 @@ impl SwitchSession {
         Ok(())
     }
 
-    /// Asks the next profile, or ends the list.
     /// Asks for one row at a time, and then goes on with the list.
     fn confirm_channels(&mut self, unknown: Vec<Leg>, asked_at: Instant, now: Instant) {
         match unknown.last().map(|leg| commands::exists(&leg.id)) {
@@ -377,6 +376,7 @@ impl SwitchSession {
         }
     }
 
+    /// Asks the next profile, or ends the list.
     fn ask_registrations(&mut self, mut questions: Vec<String>, listed: BTreeSet<Account>, now: Instant) {
         if let Some(command) = questions.pop() {
             return self.send(Purpose::Registrations(questions, listed), &command, now);

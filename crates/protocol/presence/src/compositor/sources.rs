@@ -10,6 +10,7 @@ use crate::format::markup::Namespace;
 use crate::format::page::Page;
 use crate::format::pidf::{Document, DocumentLimits, Note, Part};
 use crate::format::schema::write_extension;
+use crate::queue_agent::QueueAgent;
 use crate::status::Status;
 
 /// A contribution that was parsed.
@@ -179,7 +180,15 @@ impl<'s> Sources<'s> {
     /// Writes the other elements of the documents, equal ones once.
     pub fn write_extensions(&self, page: &mut Page) {
         let (mut seen, mut copied) = (BTreeSet::new(), BTreeSet::new());
+        let is_pbx = |source: &Source<'_>| source.contribution.origin == SourceOrigin::Pbx;
         for (source, extension) in self.each(|document| document.extensions()) {
+            // Otherwise a phone could hide the pause that the PBX reports, or claim a log-in.
+            if QueueAgent::is_element(extension)
+                && !is_pbx(self.get(source))
+                && self.newest_first.iter().any(is_pbx)
+            {
+                continue;
+            }
             // Equal text in one document has equal copies.
             if !copied.insert((source, extension.raw())) {
                 continue;

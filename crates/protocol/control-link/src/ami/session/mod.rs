@@ -57,6 +57,8 @@ struct Connection {
     mailbox_lists: u32,
     warning: Option<String>,
     missing_rights: Option<String>,
+    /// The user may change the devices and the database.
+    may_write_dnd: bool,
     /// Whether an event has arrived outside a list.
     has_events: bool,
     /// A hint or a mailbox was dropped since the last list with mailboxes began.
@@ -84,6 +86,8 @@ enum Purpose {
     /// Whether the caller of a parked call may be shown.
     Presentation(ParkedId),
     Lamp,
+    /// `DBPut` and `QueuePause`.
+    Write,
     Call,
 }
 
@@ -137,6 +141,7 @@ impl ControlSession for AmiSession {
             mailbox_lists: 0,
             warning: None,
             missing_rights: None,
+            may_write_dnd: true,
             has_events: false,
             is_full: false,
             has_missed_change: false,
@@ -221,7 +226,11 @@ impl ControlSession for AmiSession {
             && let Some(name) = self.wishes.take_due()
         {
             for action in self.actions_for(&name) {
-                let purpose = if action.is("Setvar") { Purpose::Lamp } else { Purpose::Ask };
+                let purpose = match action.name() {
+                    "Setvar" => Purpose::Lamp,
+                    "DBDel" => Purpose::Ask,
+                    _ => Purpose::Write,
+                };
                 self.send(purpose, action, now);
             }
         }
@@ -282,7 +291,7 @@ impl AmiSession {
             actions.extend(self.lamps.actions(name, wanted, extensions, lamps));
         }
         // Without the right to the database the lamps would go dark, and the PBX would still refuse the calls.
-        if self.settings.shares_dnd && connection.missing_rights.is_none() {
+        if self.settings.shares_dnd && connection.may_write_dnd {
             actions.extend(self.do_not_disturb.actions(name, wanted, extensions, &self.settings.dnd));
         }
         if self.settings.pauses_agents() {
@@ -340,6 +349,7 @@ impl AmiSession {
             (Purpose::Login, None) => connection.begin_list(&self.settings),
             (Purpose::Rights, _) => {
                 connection.missing_rights = missing_rights(&self.settings, message);
+                connection.may_write_dnd = is_allowed("Setvar", message) && is_allowed("DBPut", message);
                 connection.begin_list(&self.settings);
             }
             (Purpose::Hints, Some(reason)) => return Err(Loss::NoList(reason)),
@@ -385,6 +395,11 @@ impl AmiSession {
                 let remedy = "add `call` to `write` of the user in manager.conf";
                 self.outputs.extend(connection.warn(format!("the PBX refuses Setvar ({reason}); {remedy}")));
             }
+            (Purpose::Write, Some(reason)) => {
+                let warning =
+                    format!("the PBX refuses to change a do not disturb or a pause ({reason}); see its log");
+                self.outputs.extend(connection.warn(warning));
+            }
             (Purpose::Call, refusal) => {
                 connection.last_call = Some((id, now));
                 self.outputs.push_back(SessionOutput::Called(
@@ -393,7 +408,7 @@ impl AmiSession {
                 ));
             }
             // A PBX need not have voicemail or CustomPresence.
-            (Purpose::Ask | Purpose::Lamp | Purpose::Mailboxes | Purpose::Providers, _) => {}
+            (Purpose::Ask | Purpose::Lamp | Purpose::Write | Purpose::Mailboxes | Purpose::Providers, _) => {}
         }
         Ok(())
     }
@@ -543,10 +558,6 @@ pub(crate) fn login(account: &ClientAccount, challenge: &AmiMessage) -> Action {
 
 /// Returns a warning if the answer to `ListCommands` lacks an action that the settings need.
 fn missing_rights(settings: &AmiSessionSettings, commands: &AmiMessage) -> Option<String> {
-    // Every user may send `Ping`, so an answer without that action says nothing about rights.
-    if commands.get("Ping").is_empty() {
-        return None;
-    }
     let needs = [
         (settings.lamps.is_some() || settings.shares_dnd, "Setvar", "`call` (for lamps)"),
         (settings.calls.is_some(), "Originate", "`originate` (for calls)"),
@@ -554,13 +565,18 @@ fn missing_rights(settings: &AmiSessionSettings, commands: &AmiMessage) -> Optio
         (settings.pauses_agents(), "QueuePause", "`agent` (for pauses)"),
     ];
     let missing =
-        needs.into_iter().filter(|(is_needed, action, _)| *is_needed && commands.get(action).is_empty());
+        needs.into_iter().filter(|(is_needed, action, _)| *is_needed && !is_allowed(action, commands));
     let rights: Vec<_> = missing.map(|(.., right)| right).collect();
     if rights.is_empty() {
         return None;
     }
     let rights = rights.join(" and ");
     Some(format!("the user lacks rights; add {rights} to `write` in manager.conf, and run `manager reload`"))
+}
+
+/// Every user may send `Ping`, so an answer to `ListCommands` without that action says nothing about rights.
+fn is_allowed(action: &str, commands: &AmiMessage) -> bool {
+    commands.get("Ping").is_empty() || !commands.get(action).is_empty()
 }
 
 fn originate(calls: &CallSettings, extension: &str, dialled: &str) -> Action {

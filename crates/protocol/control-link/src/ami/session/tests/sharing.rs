@@ -69,6 +69,18 @@ fn without_the_right_to_the_database_nothing_is_written() {
 }
 
 #[test]
+fn a_missing_right_for_pauses_does_not_stop_do_not_disturb() {
+    let settings =
+        AmiSessionSettings { shares_dnd: true, queues: Some(QueueSettings { pauses: true }), ..settings() };
+    let mut pbx = Pbx { refuses: "QueuePause", ..Pbx::new(settings) };
+    pbx.connect();
+
+    pbx.wish(Status::DoNotDisturb, "");
+
+    assert_eq!(pbx.actions("DBPut", "Key"), ["101"]);
+}
+
+#[test]
 fn an_agent_is_paused_when_no_queue_offers_calls_and_ends_with_the_last_queue() {
     let mut pbx = with_queues(false);
     let agent = |pbx: &Pbx| QueueAgent::of(pbx.last("101", package::PRESENCE).as_bytes());
