@@ -235,13 +235,11 @@ impl User {
         self.coming.push_back((lag, merged.unwrap_or(self.client)));
     }
 
-    /// Each change is shown for at least one poll.
+    /// A presence that began and ended between two polls is never shown.
     fn poll(&mut self) -> Presence {
         while let Some((0, presence)) = self.coming.front().copied() {
             self.coming.pop_front();
-            if std::mem::replace(&mut self.shown, presence) != presence {
-                break;
-            }
+            self.shown = presence;
         }
         self.coming.iter_mut().for_each(|(polls, _)| *polls = polls.saturating_sub(1));
         self.shown

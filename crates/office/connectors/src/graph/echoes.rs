@@ -14,13 +14,16 @@ use super::session::Session;
 
 /// The longest time after the end of a session at which its echo is expected to begin.
 pub const MAX_LAG: Duration = Duration::from_secs(300);
+/// The shortest session, and the shortest time between two sessions with one pair. It is longer than the time between two polls: the echo
+/// of a short ring could otherwise pass unseen, and the next call in Teams would be taken for it.
+const MIN_SESSION: Duration = Duration::from_secs(4);
 /// An activity that Graph has not confirmed for this time is forgotten.
 const MAX_AGE: Duration = Duration::from_secs(600);
 
 /// The recent sessions and activities of users, by object id. It has no entry for an idle user.
 ///
-/// Call [`Self::begin_write`] before each `setPresence`, and [`Self::end_write`] after each accepted change of a session. Pass each
-/// presence that Graph returns to [`Self::read`].
+/// Change a session only after [`Self::time_until_write`]. Call [`Self::begin_write`] before each `setPresence`, and
+/// [`Self::end_write`] after each accepted change. Pass each presence that Graph returns to [`Self::read`].
 #[derive(Default)]
 pub struct Echoes(BTreeMap<String, Recent>);
 
@@ -56,9 +59,19 @@ struct Echo {
     awaited: u32,
     /// When Graph last showed the pair; `None` if it has shown another since.
     shown_at: Option<Instant>,
+    /// When this connector last began, renewed or ended a session with the pair; `None` if the session is only suspected.
+    written_at: Option<Instant>,
 }
 
 impl Echoes {
+    /// Returns the time for which the present session must stay before one with this pair replaces it, if there is any.
+    pub fn time_until_write(&self, id: &str, next: Option<Pair>, now: Instant) -> Option<Duration> {
+        let changing =
+            self.0.get(id)?.echoes.iter().filter(|(pair, echo)| echo.lasts(now) != (Some(**pair) == next));
+        let due = changing.filter_map(|(_, echo)| echo.written_at).max()? + MIN_SESSION;
+        (now < due).then(|| due - now)
+    }
+
     /// Notes a session before its request, because a request without an answer may have had its effect.
     ///
     /// Returns false if the pair must not be written. It would look like the user's activity in Teams, which would then be ignored to
@@ -68,26 +81,30 @@ impl Echoes {
         if recent.activity.is_some_and(|(activity, _)| activity.covers(pair)) {
             return false;
         }
-        let echo = recent.echoes.entry(pair).or_insert(Echo { ends: now, awaited: 0, shown_at: None });
-        if echo.ends <= now {
+        let echo = recent.echoes.entry(pair).or_insert(Echo::ended(now));
+        if !echo.lasts(now) {
             echo.awaited = echo.awaited.saturating_add(1);
         }
         echo.ends = now + lifetime;
+        echo.written_at = Some(now);
         true
     }
 
     /// Notes that Graph has replaced or removed the session. `written` is the pair of the new session.
     pub fn end_write(&mut self, id: &str, written: Option<Pair>, now: Instant) {
         let Some(recent) = self.0.get_mut(id) else { return };
-        for (_, echo) in recent.echoes.iter_mut().filter(|(pair, _)| Some(**pair) != written) {
-            echo.ends = echo.ends.min(now);
+        for (pair, echo) in recent.echoes.iter_mut().filter(|(_, echo)| echo.lasts(now)) {
+            echo.written_at = Some(now);
+            if Some(*pair) != written {
+                echo.ends = now;
+            }
         }
     }
 
-    /// Notes that the previous leader may have written a pair. It is ignored if Graph shows it at the next reading.
+    /// Notes that the previous leader may have written a pair. If Graph shows it at the next reading, it is ignored for up to [`MAX_LAG`].
     pub fn suspect(&mut self, id: &str, pair: Pair, now: Instant) {
         if let Some(recent) = self.entry(id) {
-            recent.echoes.entry(pair).or_insert(Echo { ends: now, awaited: 0, shown_at: Some(now) });
+            recent.echoes.entry(pair).or_insert(Echo { shown_at: Some(now), ..Echo::ended(now) });
         }
     }
 
@@ -140,15 +157,24 @@ impl Recent {
 }
 
 impl Echo {
+    fn ended(now: Instant) -> Echo {
+        Echo { ends: now, awaited: 0, shown_at: None, written_at: None }
+    }
+
+    fn lasts(&self, now: Instant) -> bool {
+        now < self.ends
+    }
+
     /// Takes whether Graph shows the pair. Returns whether the pair must still be ignored.
     fn follow(&mut self, is_shown: bool, now: Instant) -> bool {
         let was_shown = self.shown_at.is_some();
-        let is_expected = now < self.ends || self.awaited > 0 && now < self.ends + MAX_LAG;
+        let may_lag = now < self.ends + MAX_LAG;
+        let is_expected = self.lasts(now) || self.awaited > 0 && may_lag;
         if is_shown && !was_shown {
             self.awaited = self.awaited.saturating_sub(1);
         }
         self.shown_at = is_shown.then_some(now);
-        is_expected || is_shown && was_shown
+        is_expected || is_shown && was_shown && (may_lag || self.written_at.is_some())
     }
 }
 
@@ -287,6 +313,32 @@ mod tests {
 
             assert_eq!(user.reads(shown), expected);
         }
+    }
+
+    #[test]
+    fn a_suspected_pair_that_outlasts_the_lag_is_a_call_in_teams() {
+        let mut user = User::new();
+        user.echoes.suspect("id", Pair::InACall, user.now);
+        assert_eq!(user.reads([CALL]), [None]);
+
+        user.wait(MAX_LAG);
+
+        assert_eq!(user.reads([CALL]), [CALL]);
+    }
+
+    #[test]
+    fn a_session_and_the_gap_after_it_each_last_longer_than_a_round_of_polls() {
+        let waits = |user: &User| {
+            [Some(Pair::InACall), None].map(|next| user.echoes.time_until_write("id", next, user.now))
+        };
+        let mut user = User::new();
+
+        user.write(Pair::InACall);
+        assert_eq!(waits(&user), [None, Some(MIN_SESSION)]);
+        user.wait(MIN_SESSION);
+        assert_eq!(waits(&user), [None, None]);
+        user.clear();
+        assert_eq!(waits(&user), [Some(MIN_SESSION), None]);
     }
 
     #[test]

@@ -3,7 +3,7 @@
 //! Graph combines the sessions of a user by its own precedence: DoNotDisturb, Busy, Available, Away; what the user has chosen
 //! in Teams outweighs all. So a session has the state of this server only, and is removed when it has none.
 //!
-//! The application needs the permissions `Presence.ReadWrite.All` and, to find users by their principal name,
+//! The application needs the permissions `Presence.ReadWrite.All` and, to find users by their principal name or mail address,
 //! `User.Read.All`, both as application permissions.
 //!
 //! With `read` the connector also polls what its users do in Teams.
@@ -156,6 +156,9 @@ impl Graph {
         let user = self.user.plain(&Values::new(state, &key, state.status.name()));
         let id = self.object_id(&user, client).await?.ok_or_else(unknown)?;
 
+        if let Some(wait) = self.echoes.lock().time_until_write(&id, Pair::of(session), Instant::now()) {
+            return Ok(DeliveryResult::Delivered { renew: Some(wait) });
+        }
         let is_withheld = Pair::of(session)
             .filter(|_| self.reads)
             .is_some_and(|pair| !self.echoes.lock().begin_write(&id, pair, self.expiration, Instant::now()));
@@ -285,23 +288,10 @@ impl Graph {
             Some(User::UnknownUntil(until)) if Instant::now() < *until => return Ok(None),
             _ => {}
         }
-        let mut path = "/users/".to_owned();
-        settings::percent_encode(user, &mut path);
-        path.push_str("?$select=id");
-        let reply = self.send(Method::GET, &path, None, LIMITS, client).await?;
-        let id = match reply.status {
-            status if status.is_success() => {
-                let id = json(&reply).and_then(|json| json["id"].as_str().map(str::to_ascii_lowercase));
-                let bad = || DeliveryResult::Refused {
-                    reason: "the user's record has no object id".into(),
-                    retry_after: None,
-                };
-                Some(id.filter(|id| is_object_id(id)).ok_or_else(bad)?)
-            }
-            // 400: the text cannot be a principal name.
-            StatusCode::NOT_FOUND | StatusCode::BAD_REQUEST => None,
-            _ => return Err(result(&reply)),
-        };
+        let mut id = self.id_of_principal(user, client).await?;
+        if id.is_none() && self.names_users_by_email() {
+            id = self.id_of_mail_address(user, client).await?;
+        }
         let found = id.clone().map_or_else(|| User::UnknownUntil(Instant::now() + UNKNOWN), User::Known);
         let mut users = self.users.lock();
         if users.len() >= MAX_USERS {
@@ -309,6 +299,49 @@ impl Graph {
         }
         users.insert(user.to_owned(), found);
         Ok(id)
+    }
+
+    async fn id_of_principal(
+        &self,
+        name: &str,
+        client: &GuardedClient,
+    ) -> Result<Option<String>, DeliveryResult> {
+        let mut path = "/users/".to_owned();
+        settings::percent_encode(name, &mut path);
+        path.push_str("?$select=id");
+        self.read_directory(&path, client).await?.as_ref().map(id_of).transpose()
+    }
+
+    /// In many companies the principal name is an account name such as `u1234@corp.example`, and differs from the mail address.
+    async fn id_of_mail_address(
+        &self,
+        address: &str,
+        client: &GuardedClient,
+    ) -> Result<Option<String>, DeliveryResult> {
+        let mut path = "/users?$select=id&$filter=".to_owned();
+        // OData writes a quote inside a text twice.
+        settings::percent_encode(&format!("mail eq '{}'", address.replace('\'', "''")), &mut path);
+        let Some(answer) = self.read_directory(&path, client).await? else { return Ok(None) };
+        // Two accounts can have one mail address, and the wrong one would show the calls of another person.
+        match answer["value"].as_array().map(Vec::as_slice) {
+            Some([user]) => id_of(user).map(Some),
+            _ => Ok(None),
+        }
+    }
+
+    /// Returns `None` if there is no such resource.
+    async fn read_directory(
+        &self,
+        path: &str,
+        client: &GuardedClient,
+    ) -> Result<Option<Value>, DeliveryResult> {
+        let reply = self.send(Method::GET, path, None, LIMITS, client).await?;
+        match reply.status {
+            status if status.is_success() => json(&reply).map(Some).ok_or_else(no_object_id),
+            // 400: the text cannot be a name.
+            StatusCode::NOT_FOUND | StatusCode::BAD_REQUEST => Ok(None),
+            _ => Err(result(&reply)),
+        }
     }
 
     /// Sends a request with the present token, and once more with the next one if the token is refused.
@@ -338,6 +371,15 @@ impl Graph {
             refused = Some(token);
         }
     }
+}
+
+fn id_of(user: &Value) -> Result<String, DeliveryResult> {
+    let id = user["id"].as_str().filter(|id| is_object_id(id));
+    id.map(str::to_ascii_lowercase).ok_or_else(no_object_id)
+}
+
+fn no_object_id() -> DeliveryResult {
+    DeliveryResult::Refused { reason: "the user's record has no object id".into(), retry_after: None }
 }
 
 fn result(reply: &Reply) -> DeliveryResult {

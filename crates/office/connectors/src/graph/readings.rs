@@ -204,7 +204,7 @@ impl Readings {
     pub fn passed_over(&self) -> Vec<String> {
         let mut lines = Vec::new();
         if self.users.values().any(|user| user.is_unknown) {
-            lines.push("reading: Microsoft Graph has no presence of some people; `user` must give their principal names".to_owned());
+            lines.push("reading: Microsoft Graph has no presence of some people; check `user`, and their mail addresses".to_owned());
         }
         if self.users.values().any(|user| user.name.is_some() && user.failed.is_some()) {
             lines.push("reading: the statuses of some people cannot be stored".to_owned());

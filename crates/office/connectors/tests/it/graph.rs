@@ -20,6 +20,10 @@ const ALICE: &str = "fa8bf3dc-eca7-46b7-bad1-db199b62afc3";
 const BOB: &str = "66825e03-7ef5-42da-9069-724602c31f6b";
 
 fn graph(server: &Server, more: &str) -> Running {
+    graph_with_user(server, "{user}@contoso.test", more)
+}
+
+fn graph_with_user(server: &Server, user: &str, more: &str) -> Running {
     let address = server.address;
     Running::start(&format!(
         r#"
@@ -27,7 +31,7 @@ fn graph(server: &Server, more: &str) -> Running {
         tenant = "contoso.test"
         client_id = "{APPLICATION}"
         secret = "hunter2&x"
-        user = "{{user}}@contoso.test"
+        user = "{user}"
         url = "http://{address}/v1.0/"
         login_url = "http://{address}/login"
         {more}
@@ -145,6 +149,29 @@ async fn an_unknown_user_is_not_looked_up_again_at_once() {
     connector.send(state("bob", Status::Away, 3)).await;
 
     find(&mut server, "bob", BOB).await;
+    action(&mut server, "t1", BOB, "setPresence").await.answer(200);
+    connector.stop().await;
+}
+
+#[tokio::test]
+async fn a_mail_address_that_is_no_principal_name_finds_its_user_unless_two_users_have_it() {
+    let mut server = Server::start().await;
+    let connector = graph_with_user(&server, "{email}", "connections = 1");
+    for (offset, user) in (1..).zip(["alice", "bob"]) {
+        let email = Some(format!("o'{user}@contoso.test"));
+        connector.send(ReportedState { email, ..state(user, Status::Away, offset) }).await;
+    }
+    log_in(&mut server, "t1", 3599).await;
+
+    for (user, found) in [("alice", json!([{ "id": ALICE }, { "id": BOB }])), ("bob", json!([{ "id": BOB }]))]
+    {
+        server.next().await.answer_with(404, &[], error("Request_ResourceNotFound"));
+        let request = server.next().await;
+        let filter = format!("mail%20eq%20%27o%27%27{user}%40contoso.test%27");
+        assert_eq!(request.line, format!("GET /v1.0/users?$select=id&$filter={filter}"));
+        request.answer_with(200, &[], json!({ "value": found }));
+    }
+
     action(&mut server, "t1", BOB, "setPresence").await.answer(200);
     connector.stop().await;
 }

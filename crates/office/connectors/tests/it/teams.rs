@@ -57,6 +57,19 @@ async fn a_call_at_the_desk_is_not_read_back_although_it_appears_after_its_end()
 }
 
 #[tokio::test]
+async fn a_short_ring_at_the_desk_hides_no_later_call_in_teams() {
+    let mut leader = Leader::start(MockGraph::start(&["alice"]), &["alice"]).await;
+    leader.report("alice", Status::Ringing, Some("InACall")).await;
+    leader.report("alice", Status::Unreachable, None).await;
+    leader.rounds(2).await;
+
+    leader.graph.state().set_activity("alice", "InACall");
+    leader.rounds(1).await;
+
+    assert_eq!(leader.stored(), [("alice".to_owned(), CALL)]);
+}
+
+#[tokio::test]
 async fn a_change_in_teams_repeats_no_write() {
     let mut leader = Leader::start(MockGraph::start(&["alice"]), &["alice"]).await;
     leader.report("alice", Status::Available, Some("Available")).await;
