@@ -19,7 +19,7 @@ WITHOUT_RIGHT = "[reader]\nsecret = secret-of-ami\nread = call\n"
 
 def follow() -> None:
     os.environ |= {"HOME": os.getcwd(), "XDG_RUNTIME_DIR": os.getcwd(), "XDG_DATA_HOME": os.getcwd(), "XDG_CONFIG_HOME": os.getcwd()}
-    Asterisk("both", is_freepbx=True, manager_conf=snippet("asterisk-ami") + WITHOUT_RIGHT)
+    pbx = Asterisk("both", is_freepbx=True, manager_conf=snippet("asterisk-ami") + WITHOUT_RIGHT)
     SETTINGS.write_text((ROOT / "scripts/package/vedette.toml").read_text())
     service = start_service("vedette")
     command = snippet("first-command").strip()
@@ -37,7 +37,7 @@ def follow() -> None:
     Path("Caddyfile").write_text(snippet("first-caddy"))
     Process("caddy", "vedette", ["caddy", "run", "--config", "Caddyfile"]).await_start(lambda: status_of("/login") == "200")
     colleague(command)
-    second_step(service, command)
+    second_step(pbx, service, command)
 
 
 def mistakes(command: str) -> None:
@@ -73,11 +73,15 @@ def colleague(command: str) -> None:
     check("a repetition invites no administrator who can log in", lambda: "has a log-in already" in ctl(command))
 
 
-def second_step(service: Process, command: str) -> None:
+def second_step(pbx: Asterisk, service: Process, command: str) -> None:
     service.kill()
     SETTINGS.write_text(SETTINGS.read_text().replace('listen = ["127.0.0.1:5060"]', f'listen = ["{VEDETTE}:5060"]'))
     start_service("restarted")
     check("the second step adds to the entry", lambda: "is stored" in ctl(snippet("second-step")))
+    for _ in range(3):
+        check("the check reaches the PBX", lambda: "challenges a REGISTER" in ctl("ctl pbx check"))
+    strangers = re.findall("Request .* No matching endpoint found", pbx.process.output())
+    check("Asterisk logs no failure but the dispatcher's first probe", lambda: len(strangers) <= 1, strangers, 1)
     check("the first command can still be repeated", lambda: "6 unchanged" in ctl(command))
     moved, unmoved = Handset("100", VEDETTE), Handset("105", PBX)
     moved.register()

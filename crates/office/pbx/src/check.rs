@@ -302,8 +302,8 @@ fn of_challenge(pbx: &CheckedPbx, response: &PbxResponse) -> (CheckVerdict, Stri
             "the PBX does not challenge a REGISTER, so it vouches for no phone; require passwords there, also from the dispatchers' address",
         ),
         None => warning(format!(
-            "the PBX answers a REGISTER of {} with {response} and does not challenge it; check that it serves this domain",
-            pbx.uri_in(domain)
+            "the PBX answers a REGISTER for {} with {response} and does not challenge it; check that it serves this domain",
+            pbx.host_in(domain)
         )),
     }
 }

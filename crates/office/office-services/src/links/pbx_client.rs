@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use catalogue::succession::is_extension;
+use catalogue::{Catalogue, PeopleQuery};
 use pbx::CheckedPbx;
 use pbx::check::PbxResponse;
 use ring::rand::{SecureRandom, SystemRandom};
@@ -27,7 +29,7 @@ struct Exchange<'a> {
     client: &'a PbxClient,
     dispatcher: SocketAddr,
     server: &'a RemoteServer,
-    from: String,
+    from: &'a str,
     random: u128,
     cseq: u32,
 }
@@ -51,11 +53,12 @@ impl PbxClient {
     pub async fn options(
         &self,
         pbx: &CheckedPbx,
+        from: &str,
         servers: &[RemoteServer],
     ) -> Result<(RemoteServer, PbxResponse), String> {
         let mut first_failure = None;
         for server in servers {
-            match self.exchange(pbx, server)?.send("OPTIONS", &registrar(pbx), &[]).await {
+            match self.exchange(from, server)?.send("OPTIONS", &registrar(pbx), &[]).await {
                 Ok(response) => return Ok((server.clone(), PbxResponse::of(&response))),
                 Err(reason) => first_failure = first_failure.or(Some(reason)),
             }
@@ -67,16 +70,17 @@ impl PbxClient {
     pub async fn query_bindings(
         &self,
         pbx: &CheckedPbx,
+        from: &str,
         server: &RemoteServer,
     ) -> Result<PbxResponse, String> {
-        let response = self.exchange(pbx, server)?.send("REGISTER", &registrar(pbx), &[]).await?;
+        let response = self.exchange(from, server)?.send("REGISTER", &registrar(pbx), &[]).await?;
         Ok(PbxResponse::of(&response))
     }
 
     /// Subscribes to the account's own lamp. The subscription ends when its first NOTIFY is refused; Asterisk rejects `Expires: 0`.
     pub async fn subscribe(&self, pbx: &CheckedPbx, server: &RemoteServer) -> Result<PbxResponse, String> {
-        let mut exchange = self.exchange(pbx, server)?;
-        let uri = exchange.from.clone();
+        let uri = pbx.uri_in(&pbx.settings.domain);
+        let mut exchange = self.exchange(&uri, server)?;
         let mut lines = vec![
             (Name::Event, "dialog".to_owned()),
             (Name::Accept, "application/dialog-info+xml".to_owned()),
@@ -98,21 +102,14 @@ impl PbxClient {
         }
     }
 
-    fn exchange<'a>(&'a self, pbx: &CheckedPbx, server: &'a RemoteServer) -> Result<Exchange<'a>, String> {
+    fn exchange<'a>(&'a self, from: &'a str, server: &'a RemoteServer) -> Result<Exchange<'a>, String> {
         let mut bytes = [0; 16];
         SystemRandom::new().fill(&mut bytes).map_err(|_| "this system has no random numbers")?;
         let random = u128::from_be_bytes(bytes);
         let dispatchers: Vec<_> = self.dispatchers().borrow().keys().copied().collect();
         let dispatcher = dispatchers.get(random as usize % dispatchers.len().max(1));
         let dispatcher = *dispatcher.ok_or("no dispatcher is connected; start a dispatcher")?;
-        Ok(Exchange {
-            client: self,
-            dispatcher,
-            server,
-            from: pbx.uri_in(&pbx.settings.domain),
-            random,
-            cseq: 0,
-        })
+        Ok(Exchange { client: self, dispatcher, server, from, random, cseq: 0 })
     }
 }
 
@@ -157,6 +154,20 @@ impl Exchange<'_> {
             )),
         }
     }
+}
+
+/// Returns the sender of the requests without a password: the account, or else an extension of the domain. Asterisk logs each request of
+/// an unknown sender as a failed log-in, and fail2ban would ban the address of all phones after a few checks.
+pub fn known_sender(pbx: &CheckedPbx, catalogue: &Catalogue) -> String {
+    let domain = &pbx.settings.domain;
+    let query = PeopleQuery { domains: std::slice::from_ref(domain), ..PeopleQuery::default() };
+    if pbx.settings.user.is_none()
+        && let Some(person) = catalogue.find(query).find(|person| is_extension(person.address()))
+        && let Some((extension, _)) = person.address().split_once('@')
+    {
+        return format!("sip:{extension}@{}", pbx.host_in(domain));
+    }
+    pbx.uri_in(domain)
 }
 
 fn registrar(pbx: &CheckedPbx) -> String {

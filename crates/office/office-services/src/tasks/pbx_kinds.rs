@@ -7,6 +7,7 @@ use tokio::time::sleep;
 use tracing::{debug, info};
 
 use crate::links::integrations::LocatedPbx;
+use crate::links::pbx_client::known_sender;
 use crate::state::{OfficeApi, OfficeLink};
 
 /// Short, because the kind decides how the first REGISTERs after the start of the PBX are relayed.
@@ -34,7 +35,8 @@ pub async fn run(link: OfficeLink) {
 async fn detect(api: &OfficeApi, pbx: &LocatedPbx) {
     let Some(resolved) = &pbx.resolved else { return };
     let domain = &pbx.checked.settings.domain;
-    match api.pbx_client.options(&pbx.checked, &resolved.servers).await {
+    let from = known_sender(&pbx.checked, &api.known_catalogue().catalogue);
+    match api.pbx_client.options(&pbx.checked, &from, &resolved.servers).await {
         Ok((_, response)) => {
             info!(domain, kind = %response.kind(), "Detected the kind of a PBX");
             api.integrations.set_detected_kind(&pbx.checked, response.kind());

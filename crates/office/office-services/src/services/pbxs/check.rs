@@ -24,6 +24,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tonic::{Code, Status};
 
 use super::unvouched;
+use crate::links::pbx_client::known_sender;
 use crate::state::{OfficeApi, OfficeLink};
 use crate::tasks::barred_watchers::vouched_names;
 
@@ -100,7 +101,9 @@ impl PbxChecker {
         let servers = [server.clone()].into_iter().chain(others).collect();
         let mut answers = PbxAnswers { servers, options: Some(Ok(response)), ..PbxAnswers::default() };
         if pbx.settings.upstream {
-            answers.register = Some(in_time(deadline, api.pbx_client.query_bindings(pbx, &server)).await);
+            let from = known_sender(pbx, &api.known_catalogue().catalogue);
+            answers.register =
+                Some(in_time(deadline, api.pbx_client.query_bindings(pbx, &from, &server)).await);
         }
         if pbx.is_subscribed() {
             answers.subscribe = Some(in_time(deadline, self.try_account(api, pbx, &server)).await);
@@ -134,7 +137,8 @@ impl PbxChecker {
                 self.take(&self.checks_of_tenants, &host.to_string(), "this PBX was checked too often")?;
             }
         }
-        let (server, response) = api.pbx_client.options(pbx, &resolved.servers).await?;
+        let from = known_sender(pbx, &api.known_catalogue().catalogue);
+        let (server, response) = api.pbx_client.options(pbx, &from, &resolved.servers).await?;
         let others = resolved.servers.into_iter().filter(|other| *other != server).collect();
         Ok((server, others, response))
     }
