@@ -55,6 +55,11 @@ def one_do_not_disturb() -> None:
             end_at(False)
             expect(f"set at {setter}, ended at {ender}", False)
 
+    for statuses in (["dnd", "available"] * 4 + ["dnd"], ["available", "dnd"], ["available", "dnd", "available"]):
+        for status in statuses:
+            cluster.choose("103", status)
+        expect(f"the last of {len(statuses)} quick changes counts", statuses[-1] == "dnd")
+
     cluster.api("PUT", f"/v1/presence/103@{DOMAIN}/sources/portal", {"status": "dnd", "expires": 15})
     expect("set for 15 s", True)
     cluster.processes[str(cluster.leader())].kill()

@@ -204,7 +204,7 @@ pub fn ami(input: &[u8]) {
                     );
                 }
             }
-            SessionOutput::State { address, package, document } if !document.is_empty() => {
+            SessionOutput::State { address, package, document, .. } if !document.is_empty() => {
                 assert_eq!(address.domain(), "lab.test");
                 package::find(package)
                     .expect("the package exists")
@@ -263,7 +263,7 @@ pub fn event_socket(input: &[u8]) {
                 );
                 assert!(!line.contains('@') || line.split(' ').count() == 3, "{line}");
             }
-            SessionOutput::State { address, package, document } if !document.is_empty() => {
+            SessionOutput::State { address, package, document, .. } if !document.is_empty() => {
                 assert_eq!(address.domain(), "lab.test");
                 package::find(package)
                     .expect("the package exists")

@@ -234,8 +234,8 @@ impl Jobs {
                 }
             }
             _ if self.term.is_none() => {}
-            JobInput::PbxReported { address, package, document } => {
-                self.pbx.set_reported(cx, address, package, document)
+            JobInput::PbxReported { address, package, document, may_end_choice } => {
+                self.pbx.set_reported(cx, address, package, document, may_end_choice)
             }
             JobInput::PbxReportedAll(domain) => self.pbx.note_reported_all(&domain),
             JobInput::PbxUnreported(domain) => self.pbx.forget_reported(&domain),

@@ -36,8 +36,8 @@ pub struct ControlTask {
 
 #[derive(Debug)]
 pub enum ControlEvent {
-    /// An empty document is no state.
-    State { address: PresentityKey, package: &'static str, document: Bytes },
+    /// See [`SessionOutput::State`].
+    State { address: PresentityKey, package: &'static str, document: Bytes, may_end_choice: bool },
     /// All states have been reported.
     Up { extensions: usize, warning: Option<String> },
     /// All extensions of a domain.
@@ -207,10 +207,6 @@ impl CheckedPbx {
     /// Returns whether the statuses of users change anything at the PBX.
     pub fn follows_statuses(&self) -> bool {
         self.control.as_ref().is_some_and(Control::follows_statuses)
-    }
-
-    pub fn shares_do_not_disturb(&self) -> bool {
-        self.control.as_ref().is_some_and(Control::shares_do_not_disturb)
     }
 
     pub fn writes_do_not_disturb(&self) -> bool {
@@ -386,8 +382,8 @@ impl<T: Send> Task<T> {
                     self.replies.remove(&id).into_iter().for_each(|reply| self.answer(reply, result.clone()));
                     continue;
                 }
-                SessionOutput::State { address, package, document } => {
-                    ControlEvent::State { address, package, document }
+                SessionOutput::State { address, package, document, may_end_choice } => {
+                    ControlEvent::State { address, package, document, may_end_choice }
                 }
                 SessionOutput::Listed { extensions, warning } => {
                     (self.failures, self.wrong_accounts) = (0, 0);
@@ -559,7 +555,7 @@ async fn list_users(
                 SessionOutput::Users { users, .. } => {
                     listed.names.extend(users.iter().map(|user| (user.user().into_owned(), String::new())));
                 }
-                SessionOutput::State { address, package: package::PRESENCE, document } => {
+                SessionOutput::State { address, package: package::PRESENCE, document, .. } => {
                     // Parking slots and feature keys have a state too, under names such as `park+5901`.
                     let is_key = address.user().rfind('+').is_some_and(|place| place > 0);
                     if is_key || document.is_empty() {

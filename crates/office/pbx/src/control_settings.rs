@@ -175,10 +175,6 @@ impl Control {
         }
     }
 
-    pub fn shares_do_not_disturb(&self) -> bool {
-        matches!(&self.protocol, ControlProtocol::Ami(settings) if settings.shares_dnd)
-    }
-
     pub fn follows_statuses(&self) -> bool {
         match &self.protocol {
             ControlProtocol::Ami(settings) => settings.follows_statuses(),

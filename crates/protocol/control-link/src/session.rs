@@ -71,6 +71,9 @@ pub enum SessionOutput {
         address: PresentityKey,
         package: &'static str,
         document: Bytes,
+        /// If this state ends do not disturb, the user has done that at the PBX, and the choice in Vedette ends too. False for an end
+        /// that the link has written: the user may have chosen do not disturb again since.
+        may_end_choice: bool,
     },
     /// All states have been output. `warning` is an action that has failed since the previous list, or a setting that has no effect.
     Listed {

@@ -69,6 +69,8 @@ struct Known {
     ask_at: Instant,
     /// The documents from AMI, by package.
     reported: BTreeMap<&'static str, Bytes>,
+    /// Of the reported presence; see [`super::JobInput::PbxReported`].
+    may_end_choice: bool,
     // The other fields are for a main address.
     /// The aliases that billing named, and those that were found to be the user's.
     addresses: BTreeSet<PresentityKey>,
@@ -250,6 +252,7 @@ impl PbxSources {
         address: PresentityKey,
         package: &'static str,
         document: Bytes,
+        may_end_choice: bool,
     ) {
         let Some(pbx) = self.pbxs.get(address.domain()).filter(|_| self.inherited.is_some()) else { return };
         let reported = self.reported.entry(pbx.domain.clone()).or_default();
@@ -261,6 +264,9 @@ impl PbxSources {
             return;
         }
         let known = self.names.entry(address.clone()).or_default();
+        if package == package::PRESENCE {
+            known.may_end_choice = may_end_choice;
+        }
         if document.is_empty() {
             known.reported.remove(package)
         } else {

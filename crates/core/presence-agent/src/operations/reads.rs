@@ -56,8 +56,14 @@ pub(crate) fn decide_call(
     called: PresentityKey,
     caller: String,
 ) {
-    let question =
-        Question { called, is_resolved: true, caller, topic: Topic::Call, asker: Asker::Api(ticket) };
+    let question = Question {
+        called,
+        is_resolved: true,
+        caller,
+        topic: Topic::Call,
+        asker: Asker::Api(ticket),
+        passes_pbx: false,
+    };
     decisions.ask(cx, question);
 }
 

@@ -179,6 +179,7 @@ impl Server<'_> {
             _ => Topic::Call,
         };
         let question = Question {
+            passes_pbx: self.jobs.pbx(called.domain()).is_some_and(|pbx| pbx.applies_do_not_disturb()),
             is_resolved: main_address.is_some(),
             called: main_address.unwrap_or(called),
             caller: checked.from.uri.to_owned(),

@@ -176,6 +176,17 @@ impl Office {
         self.wait(1_000);
     }
 
+    /// Sends the question of a dispatcher about a call.
+    pub fn ask_about_call(&mut self, caller: &str, user: &str) {
+        let question = format!(
+            "OPTIONS sip:{user} SIP/2.0\r\nVia: SIP/2.0/TCP {DISPATCHER};branch=z9hG4bKq\r\nFrom: <sip:{caller}>;tag=d\r\n\
+             To: <sip:{user}>\r\nCall-ID: question\r\nCSeq: 1 OPTIONS\r\nVedette-Method: INVITE\r\nContent-Length: 0\r\n\r\n"
+        );
+        let question = Message::parse(question.into(), &sip::MessageLimits::default()).unwrap();
+        let signed = sip::OwnRequests::new(&AgentConfig::for_tests(SECRET).secret).sign(&question);
+        self.receive(String::from_utf8(signed.into()).unwrap());
+    }
+
     fn request(&mut self, method: &str, watcher: &str, user: &str, headers: &str, body: &str) -> String {
         self.requests += 1;
         let (call, address) =

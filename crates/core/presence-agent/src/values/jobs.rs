@@ -61,6 +61,8 @@ pub enum JobInput {
         address: PresentityKey,
         package: &'static str,
         document: Bytes,
+        /// If this state ends do not disturb at the PBX, the user's choice of it ends too.
+        may_end_choice: bool,
     },
     /// All states of this domain are reported, so a name without a report has no state.
     PbxReportedAll(String),
@@ -160,11 +162,15 @@ pub struct Pbx {
     pub has_control_link: bool,
     /// The control link lights the PBX's own lamp for do not disturb that is set in Vedette.
     pub writes_do_not_disturb: bool,
-    /// The control link sets and ends do not disturb at the PBX, so its end at the PBX ends the user's choice too.
-    pub shares_do_not_disturb: bool,
 }
 
 impl Pbx {
+    /// Returns whether a do not disturb that the PBX reports is left to the PBX. FusionPBX does not report each end, so a dispatcher would
+    /// refuse a call that the switch offers.
+    pub fn applies_do_not_disturb(&self) -> bool {
+        self.has_control_link && self.kind == Some(PbxKind::FreeSwitch)
+    }
+
     /// Returns whether the managers get no state from it: it is an upstream without an account or a control link.
     pub(crate) fn is_only_upstream(&self) -> bool {
         self.is_upstream && self.remote.is_none() && !self.has_control_link

@@ -383,7 +383,6 @@ impl PbxLink {
             is_upstream: checked.settings.upstream,
             has_control_link: checked.has_control(),
             writes_do_not_disturb: checked.writes_do_not_disturb(),
-            shares_do_not_disturb: checked.shares_do_not_disturb(),
             remote,
             listed: checked.always_in(domain),
             max_subscriptions: limits.subscriptions,

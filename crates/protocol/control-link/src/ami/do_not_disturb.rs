@@ -13,11 +13,21 @@ use super::message::Action;
 use crate::names::NameTemplate;
 use crate::wishes::Wanted;
 
+/// Writes one change of an extension at a time. So any change that the PBX reports is either that one, or the user's own.
 #[derive(Debug, Default)]
 pub(super) struct DoNotDisturb {
-    /// What was written or found for each extension since the last list. That value is not written again: after a user has ended do not
-    /// disturb at the PBX, the wish needs a moment to follow.
-    settled: BTreeMap<String, bool>,
+    /// By extension, since the last list.
+    steps: BTreeMap<String, Step>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Step {
+    /// Written, and not reported yet.
+    Setting,
+    /// Both sides have had do not disturb. It is not written again: after its end at the PBX, the wish needs a moment to follow.
+    Set,
+    Ending,
+    Ended,
 }
 
 const FAMILY: &str = "DND";
@@ -25,10 +35,31 @@ const FAMILY: &str = "DND";
 impl DoNotDisturb {
     /// Handles a complete list.
     pub fn forget(&mut self) {
-        self.settled.clear();
+        self.steps.clear();
     }
 
-    /// Returns the actions that make the PBX follow a wish. `device` is that of the user's lamp.
+    /// Takes the state that the PBX has reported. `device` is that of the user's lamp.
+    pub fn follow(&mut self, name: &str, extensions: &Extensions, device: &NameTemplate) {
+        let Some(step) = self.steps.get_mut(name) else { return };
+        match (*step, is_on(name, extensions, device)) {
+            (Step::Setting, true) => *step = Step::Set,
+            (Step::Ending, false) => *step = Step::Ended,
+            (Step::Ended, true) => drop(self.steps.remove(name)),
+            _ => {}
+        }
+    }
+
+    /// Returns whether the PBX has yet to report a written change.
+    pub fn is_writing(&self, name: &str) -> bool {
+        matches!(self.steps.get(name), Some(Step::Setting | Step::Ending))
+    }
+
+    /// Returns whether the PBX lacks do not disturb only because of what this link has written, or is still writing.
+    pub fn is_off_by_link(&self, name: &str) -> bool {
+        matches!(self.steps.get(name), Some(Step::Ended | Step::Setting))
+    }
+
+    /// Returns the actions that make the PBX follow a wish.
     pub fn actions(
         &mut self,
         name: &str,
@@ -36,29 +67,40 @@ impl DoNotDisturb {
         extensions: &Extensions,
         device: &NameTemplate,
     ) -> Vec<Action> {
+        debug_assert!(!self.is_writing(name));
+        let is_on = is_on(name, extensions, device);
+        let step = self.steps.remove(name);
+        let next = if wanted.status == Status::DoNotDisturb && extensions.has(name) {
+            if is_on || step == Some(Step::Set) { Step::Set } else { Step::Setting }
+        } else if is_on && wanted.ends_do_not_disturb || is_set_by_vedette(name, extensions, device) {
+            Step::Ending
+        } else if step == Some(Step::Ended) {
+            Step::Ended
+        } else {
+            return Vec::new();
+        };
+        self.steps.insert(name.to_owned(), next);
+
         let lamp = device.of(name);
         let key = key_device(name);
-        let is_on = extensions.state_of(&lamp) == BUSY;
-        let should_be_on = wanted.status == Status::DoNotDisturb;
-        let must_end = is_on && (wanted.ends_do_not_disturb || extensions.state_of(&key) == LIT);
-        if !extensions.has(name) || !should_be_on && !must_end {
-            self.settled.remove(name);
-            return Vec::new();
-        }
-        // The PBX may not have reported the opposite value yet.
-        let before = self.settled.insert(name.to_owned(), should_be_on);
-        if before.unwrap_or(is_on) == should_be_on {
-            return Vec::new();
-        }
-
         let entry = |action| Action::new(action).with("Family", FAMILY).with("Key", name);
         // The mark on the key is there for as long as the lamp is lit.
-        if should_be_on {
-            vec![entry("DBPut").with("Val", "YES"), set_device(&key, LIT), set_device(&lamp, BUSY)]
-        } else {
-            vec![entry("DBDel"), set_device(&lamp, DARK), set_device(&key, "NOT_INUSE")]
+        match next {
+            Step::Setting => {
+                vec![entry("DBPut").with("Val", "YES"), set_device(&key, LIT), set_device(&lamp, BUSY)]
+            }
+            Step::Ending => vec![entry("DBDel"), set_device(&lamp, DARK), set_device(&key, "NOT_INUSE")],
+            Step::Set | Step::Ended => Vec::new(),
         }
     }
+}
+
+pub(super) fn is_set_by_vedette(name: &str, extensions: &Extensions, device: &NameTemplate) -> bool {
+    is_on(name, extensions, device) && extensions.state_of(&key_device(name)) == LIT
+}
+
+fn is_on(name: &str, extensions: &Extensions, device: &NameTemplate) -> bool {
+    extensions.state_of(&device.of(name)) == BUSY
 }
 
 fn set_device(device: &str, state: &str) -> Action {

@@ -18,9 +18,11 @@ pub struct QueueSettings {
 
 #[derive(Debug, Default)]
 pub(crate) struct Queues {
-    /// By extension, queue and interface.
-    members: BTreeMap<(String, String, String), Member>,
+    members: BTreeMap<MemberKey, Member>,
 }
+
+/// The extension, the queue and the interface.
+type MemberKey = (String, String, String);
 
 #[derive(Debug, Default)]
 struct Member {
@@ -89,8 +91,7 @@ impl Queues {
 
     /// An agent is paused if no queue offers calls, and then has the reason of the latest pause.
     pub fn agent(&self, name: &str) -> Option<QueueAgent> {
-        let from_name = self.members.range(first_key(name)..);
-        let members: Vec<_> = from_name.take_while(|(key, _)| key.0 == name).collect();
+        let members: Vec<_> = self.members_of(name).collect();
         let latest = members.iter().map(|(_, member)| *member).max_by_key(|member| member.paused_at)?;
         let mut queues: Vec<_> = members.iter().map(|(key, _)| key.1.clone()).collect();
         queues.dedup();
@@ -107,14 +108,18 @@ impl Queues {
         Some(QueueAgent { queues, since, ..QueueAgent::default() })
     }
 
+    /// Returns whether do not disturb has paused the agent in any queue.
+    pub fn has_own_pause(&self, name: &str) -> bool {
+        self.members_of(name).any(|(_, member)| member.has_own_pause())
+    }
+
     /// Returns the actions that pause an agent during do not disturb, and that end only those pauses afterwards.
     pub fn pause_actions(&mut self, name: &str, has_do_not_disturb: bool) -> Vec<Action> {
         let mut actions = Vec::new();
         for ((_, queue, interface), member) in
             self.members.range_mut(first_key(name)..).take_while(|(key, _)| key.0 == name)
         {
-            let has_own_pause = member.is_paused && member.reason == OWN_REASON;
-            let wanted = (has_do_not_disturb || has_own_pause).then_some(has_do_not_disturb);
+            let wanted = (has_do_not_disturb || member.has_own_pause()).then_some(has_do_not_disturb);
             // The PBX may not have reported the opposite value yet.
             let is_paused = std::mem::replace(&mut member.asked, wanted).unwrap_or(member.is_paused);
             let action = Action::new("QueuePause").with("Queue", queue).with("Interface", interface);
@@ -127,6 +132,16 @@ impl Queues {
             }
         }
         actions
+    }
+
+    fn members_of(&self, name: &str) -> impl Iterator<Item = (&MemberKey, &Member)> {
+        self.members.range(first_key(name)..).take_while(move |(key, _)| key.0 == name)
+    }
+}
+
+impl Member {
+    fn has_own_pause(&self) -> bool {
+        self.is_paused && self.reason == OWN_REASON
     }
 }
 
@@ -144,7 +159,7 @@ fn time(text: &str) -> Option<Timestamp> {
     Some(Timestamp(u64::from(seconds) * 1_000))
 }
 
-fn first_key(name: &str) -> (String, String, String) {
+fn first_key(name: &str) -> MemberKey {
     (name.to_owned(), String::new(), String::new())
 }
 

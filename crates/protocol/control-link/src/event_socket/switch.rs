@@ -263,7 +263,12 @@ impl Switch {
             for ((package, shown), document) in PACKAGES.into_iter().zip(&mut name.shown).zip(documents) {
                 if *shown != document {
                     shown.clone_from(&document);
-                    outputs.push_back(SessionOutput::State { address: address.clone(), package, document });
+                    outputs.push_back(SessionOutput::State {
+                        address: address.clone(),
+                        package,
+                        document,
+                        may_end_choice: false,
+                    });
                 }
             }
             if name.shown.iter().all(Bytes::is_empty) {

@@ -430,7 +430,7 @@ impl Pbx {
 
     fn documents(&self, name: &str, wanted: &str) -> Vec<&str> {
         let documents = self.outputs.iter().filter_map(|output| match output {
-            SessionOutput::State { address, package, document }
+            SessionOutput::State { address, package, document, .. }
                 if address.as_str() == name && *package == wanted =>
             {
                 str::from_utf8(document).ok()

@@ -27,6 +27,7 @@ use crate::features::{addresses, wall_time};
 use crate::gate::Reader;
 use crate::shard::{CommandRefusal, Shard, WatcherStatus};
 use crate::values::LinkId;
+use crate::values::choices::do_not_disturb_at_pbx;
 
 /// The questions about calls that wait for billing, by their deadlines.
 #[derive(Debug, Default)]
@@ -53,6 +54,8 @@ pub(crate) struct Question {
     pub caller: String,
     pub topic: Topic,
     pub asker: Asker,
+    /// The request passes a PBX that applies its own do not disturb; see [`crate::jobs::Pbx::applies_do_not_disturb`].
+    pub passes_pbx: bool,
 }
 
 /// What a question is about.
@@ -135,7 +138,8 @@ impl Decisions {
         // Under another address the caller may ring through, or be the target of a forward.
         let rings = |cx: &mut Context<'_>| {
             let rules = permitted_rules(cx, called);
-            decide(cx, called, &rules, (caller, &[]), &[], None)
+            let status = question.status(cx);
+            decide(cx, called, status, &rules, (caller, &[]), &[], None)
                 == Decision::Ring { if_busy: None, if_unanswered: None }
         };
         let for_billing = match user_of(caller, called) {
@@ -155,6 +159,7 @@ impl Question {
     /// `billing`: the answer about the caller as a watcher.
     fn answer(self, cx: &mut Context<'_>, billing: &Authorisation, denials: &Denials) {
         let visited = self.visited();
+        let status = self.status(cx);
         let Question { called, caller, topic, asker, .. } = self;
         let user = user_of(&caller, &called);
         let is_foreign = user.as_ref().is_none_or(|user| !cx.env.serves(user.domain()));
@@ -177,12 +182,13 @@ impl Question {
         if topic == Topic::Message || denials.ends_forwards(cx, &called) {
             rules = rules.without_forwards();
         }
-        let (decision, reason) = match decide(cx, &called, &rules, (&caller, &aliases), &visited, watcher) {
-            Decision::Ring { if_busy: Some(target), .. } if is_busy(cx, &called) => {
-                (Decision::Forward(target), DiversionReason::Busy)
-            }
-            decision => (decision, DiversionReason::Unconditional),
-        };
+        let (decision, reason) =
+            match decide(cx, &called, status, &rules, (&caller, &aliases), &visited, watcher) {
+                Decision::Ring { if_busy: Some(target), .. } if is_busy(cx, &called) => {
+                    (Decision::Forward(target), DiversionReason::Busy)
+                }
+                decision => (decision, DiversionReason::Unconditional),
+            };
         let is_blocked =
             topic == Topic::Message && cx.gate.is_blocked_by_rules(user, &billing.addresses, called.as_str());
         cx.outbox.push(match asker {
@@ -194,6 +200,14 @@ impl Question {
                 AgentOutput::Respond { link, bytes: response(&request, &called, decision, reason, &to_tag) }
             }
         });
+    }
+
+    /// Returns the status whose rules apply.
+    fn status(&self, cx: &mut Context<'_>) -> Status {
+        if self.passes_pbx && cx.shard.presentity(&self.called).and_then(do_not_disturb_at_pbx).is_some() {
+            return cx.gate.own_status(&self.called).status;
+        }
+        status_for_calls(cx, &self.called)
     }
 
     /// Returns the addresses to which the call must not be forwarded. Many PBXs write their own IP address in place of the domain.
@@ -231,7 +245,8 @@ pub(crate) fn refuses_now(cx: &mut Context<'_>, called: &PresentityKey, caller: 
     let others = main.into_iter().flat_map(|main| cx.shard.aliases(main.as_str()));
     let aliases: Vec<_> = main.into_iter().chain(others).map(PresentityKey::uri).collect();
     let rules = permitted_rules(cx, called).without_forwards();
-    matches!(decide(cx, called, &rules, (caller, &aliases), &[], None), Decision::Refuse { .. })
+    let status = status_for_calls(cx, called);
+    matches!(decide(cx, called, status, &rules, (caller, &aliases), &[], None), Decision::Refuse { .. })
 }
 
 /// Returns the reason with which the user refuses a message, if the user does and the sender may see that.
@@ -243,7 +258,8 @@ pub(crate) fn visible_refusal(
 ) -> Option<String> {
     let aliases: Vec<_> = addresses.iter().map(PresentityKey::uri).collect();
     let rules = permitted_rules(cx, called).without_forwards();
-    match decide(cx, called, &rules, (sender, &aliases), &[], Some((sender, addresses))) {
+    let status = status_for_calls(cx, called);
+    match decide(cx, called, status, &rules, (sender, &aliases), &[], Some((sender, addresses))) {
         Decision::Refuse { reason } if reason != UNAVAILABLE => Some(reason),
         _ => None,
     }
@@ -252,6 +268,10 @@ pub(crate) fn visible_refusal(
 /// Returns the call rules of a user as clients read them, and the position of the stored document.
 pub(crate) fn stored_rules(shard: &Shard, user: &PresentityKey) -> Option<(Bytes, Position)> {
     rules::document(user, shard.presentity(user))
+}
+
+fn status_for_calls(cx: &mut Context<'_>, user: &PresentityKey) -> Status {
+    cx.gate.show(Reader::Operator, user.as_str(), package::presence()).status_for_calls
 }
 
 /// Returns the rules of a user without the forwards that the tenant forbids.
@@ -268,6 +288,7 @@ fn permitted_rules(cx: &mut Context<'_>, called: &PresentityKey) -> CallRules {
 fn decide(
     cx: &mut Context<'_>,
     called: &PresentityKey,
+    status: Status,
     rules: &CallRules,
     (caller, aliases): (&str, &[String]),
     visited: &[String],
@@ -278,7 +299,6 @@ fn decide(
         return Decision::Ring { if_busy: None, if_unanswered: None };
     }
     let presence = package::presence();
-    let status = cx.gate.show(Reader::Operator, user, presence).status_for_calls;
     let view = watcher.map(|(watcher, addresses)| cx.gate.show_with(watcher, addresses, user, presence));
     let is_visible = match status {
         Status::DoNotDisturb => view.as_ref().is_some_and(|view| view.status == status),

@@ -445,7 +445,12 @@ fn a_mailbox_follows_ami_while_a_new_leader_waits_for_its_subscription() {
     const TWO: &str = "Messages-Waiting: yes\r\nVoice-Message: 2/0\r\n";
     let report = |office: &mut Office, document: &'static str| {
         let (address, document) = (key(DESK), document.into());
-        office.input(Input::Job(JobInput::PbxReported { address, package: package::MAILBOX, document }));
+        office.input(Input::Job(JobInput::PbxReported {
+            address,
+            package: package::MAILBOX,
+            document,
+            may_end_choice: false,
+        }));
         office.input(Input::Job(JobInput::PbxReportedAll("lab.test".into())));
         office.wait(2_500);
     };
@@ -485,7 +490,7 @@ fn a_state_that_ami_confirms_after_a_takeover_stays_until_the_phone_leaves() {
         assert_eq!((office.sources(owner), office.commands), (1, before), "{owner}");
 
         let (address, package, document) = (key(DESK), package::PRESENCE, Bytes::new());
-        office.input(Input::Job(JobInput::PbxReported { address, package, document }));
+        office.input(Input::Job(JobInput::PbxReported { address, package, document, may_end_choice: false }));
 
         assert_eq!(office.sources(owner), 0, "{owner}");
     }
@@ -645,6 +650,7 @@ fn a_source_that_is_stored_after_its_pbx_was_removed_is_removed_too() {
         address: key(DESK),
         package: package::MAILBOX,
         document,
+        may_end_choice: false,
     }));
 
     set(&mut office, None);
@@ -756,6 +762,7 @@ fn report(office: &mut Office, status: Status) {
         address: key(DESK),
         package: package::PRESENCE,
         document,
+        may_end_choice: false,
     }));
 }
 

@@ -224,18 +224,21 @@ impl PbxSources {
         known: &Known,
         cx: &mut Context<'_>,
     ) -> Option<v1::SetSource> {
-        self.pbxs.get(key.domain()).filter(|pbx| pbx.shares_do_not_disturb)?;
         let user = cx.shard.presentity(key)?;
-        let choice = last_choice(user).filter(|choice| choice.status == Status::DoNotDisturb)?;
         let aliases = known.aliases.iter().filter_map(|alias| Some((alias, self.names.get(alias)?)));
         // Without a report the link is down, which ends nothing.
-        let mut reporting =
-            aliases.chain([(key, known)]).filter(|(_, known)| known.reported.contains_key(package::PRESENCE));
+        let mut reporting = aliases
+            .chain([(key, known)])
+            .filter(|(_, known)| known.may_end_choice && known.reported.contains_key(package::PRESENCE));
         let has_ended = reporting.any(|(address, known)| {
             let stored = user.sources.get(&ami_source(address, package::PRESENCE));
             stored.is_some_and(|stored| is_do_not_disturb(&stored.document)) && !known.has_do_not_disturb()
         });
-        let source = has_ended.then(|| choice.source.to_owned())?;
+        if !has_ended {
+            return None;
+        }
+        let choice = last_choice(user).filter(|choice| choice.status == Status::DoNotDisturb)?;
+        let source = choice.source.to_owned();
         Some(v1::SetSource {
             presentity: key.to_string(),
             source,

@@ -22,10 +22,16 @@ pub struct LinkFeed {
 struct Backlog {
     begins_again: bool,
     needs_wishes: bool,
-    states: BTreeMap<StateKey, Bytes>,
+    states: BTreeMap<StateKey, State>,
     /// By domain.
     users: BTreeMap<String, Arc<BTreeSet<PresentityKey>>>,
     health: Option<v1::PbxLink>,
+}
+
+#[derive(Clone, Default)]
+struct State {
+    document: Bytes,
+    may_end_choice: bool,
 }
 
 /// The end at the leader of a group: the states that its agent has.
@@ -59,12 +65,12 @@ impl LinkFeed {
 
     pub fn handle_event(&mut self, event: ControlEvent) {
         match event {
-            ControlEvent::State { address, package, document } => {
+            ControlEvent::State { address, package, document, may_end_choice } => {
                 let key = (package, address);
                 self.change(|backlog| {
                     // The health is sent last. The loss of an earlier connection would remove this state.
                     backlog.health.take_if(|health| health.down > 0);
-                    backlog.states.insert(key.clone(), document.clone());
+                    backlog.states.insert(key.clone(), State { document: document.clone(), may_end_choice });
                 });
                 if document.is_empty() {
                     self.all.states.remove(&key);
@@ -99,10 +105,11 @@ impl LinkFeed {
     /// Returns the next update for a group, without its `entry`.
     pub fn poll(&mut self, group: GroupId) -> Option<v1::PbxLinkUpdate> {
         let backlog = self.backlogs.get_mut(&group)?;
-        let state = |((package, address), document): (StateKey, Bytes)| v1::PbxReportedState {
+        let state = |((package, address), state): (StateKey, State)| v1::PbxReportedState {
             address: address.to_string(),
             package: package.to_owned(),
-            document,
+            document: state.document,
+            may_end_choice: state.may_end_choice,
         };
         let mut update = v1::PbxLinkUpdate {
             begins_again: std::mem::take(&mut backlog.begins_again),
@@ -127,8 +134,9 @@ impl LinkFeed {
 impl ReportedNames {
     /// Returns the inputs for the agent. A link speaks only for `domains`, which may be newer here than at the hub.
     pub fn apply(&mut self, update: &v1::PbxLinkUpdate, domains: &BTreeSet<String>) -> Vec<JobInput> {
-        let report = |(package, address): StateKey, document: Bytes| {
-            domains.contains(address.domain()).then_some(JobInput::PbxReported { address, package, document })
+        let report = |(package, address): StateKey, State { document, may_end_choice }| {
+            let is_served = domains.contains(address.domain());
+            is_served.then_some(JobInput::PbxReported { address, package, document, may_end_choice })
         };
         let mut inputs = Vec::new();
         if update.begins_again {
@@ -144,12 +152,13 @@ impl ReportedNames {
                 self.confirmed.insert(key.clone());
             }
             // A slice would keep the whole buffer of the stream.
-            inputs.extend(report(key, Bytes::copy_from_slice(&state.document)));
+            let document = Bytes::copy_from_slice(&state.document);
+            inputs.extend(report(key, State { document, may_end_choice: state.may_end_choice }));
         }
         match &update.health {
             Some(health) if health.up > 0 => {
                 let ended = std::mem::take(&mut self.unconfirmed);
-                inputs.extend(ended.into_iter().filter_map(|key| report(key, Bytes::new())));
+                inputs.extend(ended.into_iter().filter_map(|key| report(key, State::default())));
                 inputs.extend(domains.iter().cloned().map(JobInput::PbxReportedAll));
             }
             Some(_) => {
@@ -238,6 +247,7 @@ mod tests {
             address: PresentityKey::restored(address),
             package: package::DIALOG,
             document: document.into(),
+            may_end_choice: false,
         }
     }
 

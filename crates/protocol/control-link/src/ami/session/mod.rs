@@ -14,7 +14,7 @@ use sip::control::OWN_CALL;
 use sip::digest::ClientAccount;
 
 use super::AmiSessionSettings;
-use super::do_not_disturb::DoNotDisturb;
+use super::do_not_disturb::{DoNotDisturb, is_set_by_vedette};
 use super::extensions::Extensions;
 use super::lamps::Lamps;
 use super::message::{Action, AmiFramer, AmiMessage};
@@ -111,6 +111,8 @@ const MAX_OPEN: usize = 32;
 const MAX_OPEN_CALLS: usize = 32;
 /// The contexts in which a hint with a pattern is searched.
 const MAX_ASKED_CONTEXTS: usize = 8;
+/// The extensions in a warning.
+const MAX_NAMED: usize = 10;
 /// `Reason` of a call to a busy phone.
 const BUSY: &str = "5";
 /// A call that fails later was declined by a person, for which Asterisk gives the same reason as for a missing phone.
@@ -288,6 +290,10 @@ impl AmiSession {
         let (Some(connection), Some(wanted)) = (&mut self.connection, self.wishes.get(name)) else {
             return actions;
         };
+        // The report of that change makes the name due again. Until then the known states of its devices are outdated.
+        if self.do_not_disturb.is_writing(name) {
+            return actions;
+        }
         let extensions = &mut connection.extensions;
         if let Some(lamps) = &self.settings.lamps {
             actions.extend(self.lamps.actions(name, wanted, extensions, lamps));
@@ -444,12 +450,15 @@ impl AmiSession {
             return;
         };
         for name in connection.extensions.take_changed() {
+            self.do_not_disturb.follow(&name, &connection.extensions, &self.settings.dnd);
+            let may_end_choice = self.settings.shares_dnd && !self.do_not_disturb.is_off_by_link(&name);
             if let Some(address) = address_of(&name, &self.settings.domain) {
                 let documents = connection.extensions.show(&name, &address, &self.settings);
                 let state = |(package, document)| SessionOutput::State {
                     address: address.clone(),
                     package,
                     document,
+                    may_end_choice,
                 };
                 self.outputs.extend(documents.into_iter().map(state));
             }
@@ -537,9 +546,31 @@ impl Connection {
         } else if lamp.is_some_and(|device| !self.extensions.is_in_a_hint(device)) {
             "no hint has the device of `ami.lamps.device`, so it lights no lamp; check it against `core show hints`"
         } else {
-            return None;
+            return self.leftovers(settings);
         };
         Some(warning.to_owned())
+    }
+
+    /// Names the extensions that get no calls because of what Vedette has set, and may not end since a setting was turned off.
+    fn leftovers(&self, settings: &AmiSessionSettings) -> Option<String> {
+        let extensions = &self.extensions;
+        let has_leftover = |name: &&String| {
+            !settings.shares_dnd && is_set_by_vedette(name, extensions, &settings.dnd)
+                || !settings.pauses_agents() && extensions.queues.has_own_pause(name)
+        };
+        let mut names: Vec<_> = extensions.names().filter(has_leftover).map(String::as_str).collect();
+        if names.is_empty() {
+            return None;
+        }
+        if names.len() > MAX_NAMED {
+            names.truncate(MAX_NAMED);
+            names.push("...");
+        }
+        let names = names.join(", ");
+        Some(format!(
+            "Vedette has set do not disturb or a pause for {names}, and may not end it; end it at the PBX, or turn \
+             `shares_dnd` or `dnd_pauses` on again"
+        ))
     }
 
     /// A hint with a pattern exists for a number only after `ExtensionState` has asked for that number. Asterisk performs actions in

@@ -659,7 +659,7 @@ impl Pbx {
             match self.session.poll_output() {
                 None => return,
                 Some(SessionOutput::Send(text)) => self.receive(&text),
-                Some(SessionOutput::State { address, package, document }) => {
+                Some(SessionOutput::State { address, package, document, .. }) => {
                     self.states.push((
                         address.user().into(),
                         package,

@@ -150,10 +150,9 @@ fn a_board_counts_as_a_watcher_also_for_the_next_leader_until_it_stops_reading()
 }
 
 #[test]
-fn the_end_of_do_not_disturb_at_the_pbx_ends_the_choice_only_if_the_link_shares_it() {
-    for shares_do_not_disturb in [true, false] {
-        let entry = Pbx { remote: None, has_control_link: true, ..pbx() };
-        let mut office = beside(Pbx { shares_do_not_disturb, ..entry });
+fn the_end_of_do_not_disturb_at_the_pbx_ends_the_choice_only_if_the_link_says_so() {
+    for may_end_choice in [true, false] {
+        let mut office = beside(Pbx { remote: None, has_control_link: true, ..pbx() });
         let presence = office.watch(BOB, DESK, "presence");
         report(&mut office, Status::Available);
         choose(&mut office, 1, Status::DoNotDisturb);
@@ -161,9 +160,31 @@ fn the_end_of_do_not_disturb_at_the_pbx_ends_the_choice_only_if_the_link_shares_
         report(&mut office, Status::DoNotDisturb);
         assert!(office.shown(&presence).contains("Do not disturb"));
 
-        report(&mut office, Status::Available);
+        office.input(Input::Job(JobInput::PbxReported {
+            address: key(DESK),
+            package: package::PRESENCE,
+            document: Status::document(Some(Status::Available), &key(DESK).uri(), None, &[]).into(),
+            may_end_choice,
+        }));
 
-        assert_eq!(office.shown(&presence).contains("Do not disturb"), !shares_do_not_disturb);
+        assert_eq!(office.shown(&presence).contains("Do not disturb"), !may_end_choice);
+    }
+}
+
+#[test]
+fn a_call_that_a_switch_offers_is_refused_only_for_a_do_not_disturb_that_is_set_in_vedette() {
+    for (kind, choice, expected) in [
+        (PbxKind::FreeSwitch, Status::Available, 200),
+        (PbxKind::FreeSwitch, Status::DoNotDisturb, 480),
+        (PbxKind::Asterisk, Status::Available, 480),
+    ] {
+        let mut office = beside(Pbx { kind: Some(kind), remote: None, has_control_link: true, ..pbx() });
+        choose(&mut office, 1, choice);
+        report(&mut office, Status::DoNotDisturb);
+
+        office.ask_about_call(BOB, DESK);
+
+        assert_eq!(office.status, expected, "{kind} {choice:?}");
     }
 }
 
@@ -177,6 +198,7 @@ fn a_forward_at_the_pbx_is_no_call_rule_and_outlasts_a_write_of_the_rules() {
         address: key(DESK),
         package: package::FEATURE_KEYS,
         document,
+        may_end_choice: false,
     }));
     let keys = office.watch(DESK, DESK, package::FEATURE_KEYS);
     assert_eq!(office.sources(DESK), 1);

@@ -149,6 +149,7 @@ fn freeswitch_is_asked_for_the_presence_of_a_user_who_logs_in_or_out() {
                 address: key(DESK),
                 package: package::PRESENCE,
                 document: Bytes::new(),
+                may_end_choice: false,
             };
             office.input(Input::Job(gone));
         },

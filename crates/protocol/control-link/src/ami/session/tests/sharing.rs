@@ -59,6 +59,24 @@ fn its_end_at_the_pbx_is_not_overwritten_while_the_wish_follows() {
 }
 
 #[test]
+fn a_link_that_may_not_write_names_what_an_earlier_link_has_set() {
+    for (key, reason, is_named) in
+        [("INUSE", "Lunch", true), ("BUSY", "Do not disturb (Vedette)", true), ("BUSY", "Lunch", false)]
+    {
+        let mut pbx = with_queues(false);
+        pbx.pass(10);
+        pbx.set_device(KEY, key);
+        pbx.set_device(LAMP, "BUSY");
+        pbx.event(&member("QueueMemberAdded", "400", Some(reason)));
+
+        pbx.pass(60);
+
+        assert_eq!(pbx.warning().contains("for 101, and may not end it"), is_named, "{key} {reason}");
+        assert!(pbx.actions("DBDel", "Key").is_empty() && pbx.actions("QueuePause", "Queue").is_empty());
+    }
+}
+
+#[test]
 fn without_the_right_to_the_database_nothing_is_written() {
     let mut pbx = Pbx { refuses: "DBPut", ..Pbx::new(AmiSessionSettings { shares_dnd: true, ..settings() }) };
     pbx.connect();
