@@ -123,6 +123,17 @@ fn every_seed_of_the_directory_keeps_the_invariants_while_a_customer_comes_and_g
 }
 
 #[test]
+fn every_seed_keeps_one_status_with_a_control_link() {
+    let mut seeds = seeds(&std::env::var("SIM_SHAPE").unwrap_or_default());
+    seeds.retain(|seed| Shape::of(*seed).workload == Workload::Lamps);
+
+    let runs = run_on_all_cores(&seeds, Options { has_control_link: true, ..Options::default() });
+
+    let broken: Vec<_> = runs.keys().filter(|seed| runs[seed].violation.is_some()).collect();
+    assert!(broken.is_empty(), "seeds {broken:?} violate an invariant");
+}
+
+#[test]
 fn every_seed_keeps_the_invariants_beside_an_owner_that_stays_slow() {
     let mut seeds = seeds(&std::env::var("SIM_SHAPE").unwrap_or_default());
     seeds.retain(|seed| Shape::of(*seed).workload == Workload::Presence && Shape::of(*seed).has_faults);

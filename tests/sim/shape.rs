@@ -60,6 +60,8 @@ pub enum Workload {
     Vouching,
     /// No seed draws it; see [`crate::flow_faults`].
     Site,
+    /// No seed draws it; see [`crate::world::Options::has_control_link`].
+    ControlLink,
 }
 
 impl Workload {

@@ -23,6 +23,7 @@ use crate::service::splits::Splits;
 use crate::service::status::StatusMutant;
 use crate::service::topology::TopologyState;
 use crate::shape::{Shape, Workload};
+use crate::workloads::control_link::ControlLink;
 use crate::workloads::customer::{Customer, CustomerSituation};
 use crate::workloads::lamps::pbx::Pbx;
 use crate::workloads::leavers::Leavers;
@@ -60,6 +61,7 @@ pub struct World {
     pub presence: Presence,
     pub phones: Phones,
     pub pbx: Pbx,
+    pub control: ControlLink,
     pub leavers: Leavers,
     pub desks: Desks,
     pub customer: Customer,
@@ -88,6 +90,8 @@ pub struct Options {
     pub renumbers: bool,
     /// A tenant comes and goes during that workload.
     pub has_customer: bool,
+    /// Replaces [`Workload::Lamps`] by [`Workload::ControlLink`].
+    pub has_control_link: bool,
     /// A manager stays slow during the faults, and is held down.
     pub has_slow_owner: bool,
     /// Dispatchers and managers reach their limits during the faults.
@@ -173,6 +177,9 @@ impl World {
         if let Some(case) = options.flow_case {
             shape = Shape { workload: Workload::Site, has_balancer: case.has_balancer(), ..shape };
         }
+        if options.has_control_link {
+            shape.workload = Workload::ControlLink;
+        }
         let mut rng = Rng::new(seed);
         let topology = TopologyState::new(shape, &mut rng);
         World {
@@ -202,6 +209,7 @@ impl World {
             presence: Presence::default(),
             phones: Phones::default(),
             pbx: Pbx::default(),
+            control: ControlLink::default(),
             leavers: Leavers::default(),
             desks: Desks::default(),
             customer: Customer::default(),

@@ -3,6 +3,7 @@
 mod accounts;
 mod answers;
 mod catalogue;
+mod control_link;
 mod deadlines;
 mod effects;
 mod final_state;
@@ -107,6 +108,10 @@ pub enum Rule {
     OneDialogEach,
     /// After the last watcher no source from the PBX stays, and no dialog at the PBX.
     NothingUnwatched,
+    /// After the faults Vedette and the PBX agree on do not disturb, pauses and forwards. From then on a user's last change counts.
+    OneStatus,
+    /// A source from Teams stays exactly as long as its connector.
+    TeamsSourcesFollowConnectors,
     /// Beside a half-alive part, a healthy majority serves the phones of a healthy dispatcher after 3 s, and then within 2 s.
     ServedInTime,
     /// A lamp is right within 2 s after its change, or after the way to its phone has opened.

@@ -22,7 +22,7 @@ impl World {
         for offset in 0..entry.commands.len() {
             self.groups[group].committed.apply(entry, offset, self.now, &mut self.seen);
             match self.shape.workload {
-                Workload::Presence | Workload::Vouching | Workload::Site => {}
+                Workload::Presence | Workload::Vouching | Workload::Site | Workload::ControlLink => {}
                 Workload::Directory => {
                     self.observe_people();
                     if self.options.has_customer {

@@ -32,6 +32,11 @@ pub enum Operation {
         /// The version of the catalogue by which the API server has accepted the credential of the person.
         admitted_at: Option<u64>,
     },
+    /// Sets the source of a program.
+    SetSource {
+        source: String,
+        state: SourceState,
+    },
     SetPerson {
         fields: Box<PersonFields>,
         is_new: bool,
@@ -119,6 +124,13 @@ impl World {
                 state,
                 credentials: None,
                 write: Write { admitted_at, ..write },
+            }),
+            Operation::SetSource { source, state } => ApiRequest::SetSource(SetSource {
+                presentity: key,
+                source,
+                state: Some(state),
+                credentials: None,
+                write,
             }),
             Operation::SetDocument { kind, document, .. } => {
                 let Some(replaces) = attempt.replaces else {

@@ -336,6 +336,9 @@ impl World {
                 self.groups[group].log.propose(node, ticket.0, command, origin, self.now);
             }
             AgentOutput::Reply { ticket, reply } => self.handle_reply(node, ticket, reply),
+            AgentOutput::Job(output) if self.shape.workload == Workload::ControlLink => {
+                self.perform_for_hub(place, output, has_lease)
+            }
             AgentOutput::Job(output)
                 if !matches!(
                     self.shape.workload,

@@ -1,5 +1,6 @@
 //! What phones, programs and a PBX do with the service. Each workload plans its actions and the inspection of its final state.
 
+pub mod control_link;
 pub mod customer;
 pub mod features;
 mod jobs;
@@ -26,6 +27,7 @@ impl World {
             Workload::Directory => self.plan_directory(),
             Workload::Vouching => self.plan_vouching(),
             Workload::Site => self.plan_site(),
+            Workload::ControlLink => self.plan_control_link(),
             Workload::Features => {
                 self.plan_phones();
                 self.plan_leavers();
