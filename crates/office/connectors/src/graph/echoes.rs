@@ -15,8 +15,10 @@ use super::session::Session;
 /// The longest time after the end of a session at which its echo is expected to begin.
 pub const MAX_LAG: Duration = Duration::from_secs(300);
 /// The shortest session, and the shortest time between two sessions with one pair. It is longer than the time between two polls: the echo
-/// of a short ring could otherwise pass unseen, and the next call in Teams would be taken for it.
+/// of a short call could otherwise pass unseen, and the next call in Teams would be taken for it.
 const MIN_SESSION: Duration = Duration::from_secs(4);
+/// The same while no poll has followed the change, as after a start.
+const MIN_UNPOLLED_SESSION: Duration = Duration::from_secs(16);
 /// An activity that Graph has not confirmed for this time is forgotten.
 const MAX_AGE: Duration = Duration::from_secs(600);
 
@@ -61,21 +63,25 @@ struct Echo {
     shown_at: Option<Instant>,
     /// When this connector last began, renewed or ended a session with the pair; `None` if the session is only suspected.
     written_at: Option<Instant>,
+    polled_at: Option<Instant>,
+    /// `ends` before the last request, in case Graph refuses that request.
+    former_end: Instant,
 }
 
 impl Echoes {
-    /// Returns the time for which the present session must stay before one with this pair replaces it, if there is any.
+    /// Returns when to ask again, if a session with this pair must not replace the present one yet.
     pub fn time_until_write(&self, id: &str, next: Option<Pair>, now: Instant) -> Option<Duration> {
         let changing =
             self.0.get(id)?.echoes.iter().filter(|(pair, echo)| echo.lasts(now) != (Some(**pair) == next));
-        let due = changing.filter_map(|(_, echo)| echo.written_at).max()? + MIN_SESSION;
-        (now < due).then(|| due - now)
+        let due = changing.filter_map(|(_, echo)| echo.stays_until()).max()?;
+        // A poll may shorten the wait.
+        (now < due).then(|| MIN_SESSION.min(due - now))
     }
 
     /// Notes a session before its request, because a request without an answer may have had its effect.
     ///
     /// Returns false if the pair must not be written. It would look like the user's activity in Teams, which would then be ignored to
-    /// its end: a desk phone that rings once would darken the lamp for the rest of a call in Teams.
+    /// its end: a short call at the desk would darken the lamp for the rest of a call in Teams.
     pub fn begin_write(&mut self, id: &str, pair: Pair, lifetime: Duration, now: Instant) -> bool {
         let Some(recent) = self.entry(id) else { return false };
         if recent.activity.is_some_and(|(activity, _)| activity.covers(pair)) {
@@ -85,9 +91,19 @@ impl Echoes {
         if !echo.lasts(now) {
             echo.awaited = echo.awaited.saturating_add(1);
         }
+        echo.former_end = echo.ends;
         echo.ends = now + lifetime;
         echo.written_at = Some(now);
         true
+    }
+
+    /// Undoes [`Self::begin_write`] for a request that Graph has refused, and whose echo will therefore never appear.
+    pub fn cancel_write(&mut self, id: &str, pair: Pair, now: Instant) {
+        let Some(echo) = self.0.get_mut(id).and_then(|recent| recent.echoes.get_mut(&pair)) else { return };
+        echo.ends = echo.former_end;
+        if !echo.lasts(now) {
+            echo.awaited = echo.awaited.saturating_sub(1);
+        }
     }
 
     /// Notes that Graph has replaced or removed the session. `written` is the pair of the new session.
@@ -158,11 +174,16 @@ impl Recent {
 
 impl Echo {
     fn ended(now: Instant) -> Echo {
-        Echo { ends: now, awaited: 0, shown_at: None, written_at: None }
+        Echo { ends: now, awaited: 0, shown_at: None, written_at: None, polled_at: None, former_end: now }
     }
 
     fn lasts(&self, now: Instant) -> bool {
         now < self.ends
+    }
+
+    fn stays_until(&self) -> Option<Instant> {
+        let is_polled = self.polled_at >= self.written_at;
+        Some(self.written_at? + if is_polled { MIN_SESSION } else { MIN_UNPOLLED_SESSION })
     }
 
     /// Takes whether Graph shows the pair. Returns whether the pair must still be ignored.
@@ -173,6 +194,7 @@ impl Echo {
         if is_shown && !was_shown {
             self.awaited = self.awaited.saturating_sub(1);
         }
+        self.polled_at = Some(now);
         self.shown_at = is_shown.then_some(now);
         is_expected || is_shown && was_shown && (may_lag || self.written_at.is_some())
     }
@@ -316,6 +338,20 @@ mod tests {
     }
 
     #[test]
+    fn a_refused_session_has_no_echo_but_a_refused_renewal_keeps_its_echo() {
+        for (writes, expected) in [(1, CALL), (2, None)] {
+            let mut user = User::new();
+            for _ in 0..writes {
+                user.write(Pair::InACall);
+            }
+
+            user.echoes.cancel_write("id", Pair::InACall, user.now);
+
+            assert_eq!(user.reads([CALL]), [expected]);
+        }
+    }
+
+    #[test]
     fn a_suspected_pair_that_outlasts_the_lag_is_a_call_in_teams() {
         let mut user = User::new();
         user.echoes.suspect("id", Pair::InACall, user.now);
@@ -336,6 +372,8 @@ mod tests {
         user.write(Pair::InACall);
         assert_eq!(waits(&user), [None, Some(MIN_SESSION)]);
         user.wait(MIN_SESSION);
+        assert_eq!(waits(&user), [None, Some(MIN_SESSION)], "no poll has followed");
+        user.reads([CALL]);
         assert_eq!(waits(&user), [None, None]);
         user.clear();
         assert_eq!(waits(&user), [Some(MIN_SESSION), None]);

@@ -144,6 +144,10 @@ impl Graph {
         client: &GuardedClient,
     ) -> Result<DeliveryResult, DeliveryResult> {
         let state = delivery.state();
+        // A call often rings at the desk and in Teams. If the user answers in Teams, the echo of the ring would hide that call to its end.
+        if self.reads && state.status == Status::Ringing {
+            return Ok(DeliveryResult::Delivered { renew: None });
+        }
         let session = match delivery {
             Delivery::Send(state) if self.shown.contains(&state.status) => Session::of(state.status),
             _ => Session::None,
@@ -187,6 +191,11 @@ impl Graph {
         };
         let path = format!("/users/{id}/presence/{action}");
         let reply = self.send(Method::POST, &path, Some(&body), LIMITS, client).await?;
+        if reply.status.is_client_error()
+            && let Some(pair) = Pair::of(session)
+        {
+            self.echoes.lock().cancel_write(&id, pair, Instant::now());
+        }
         match (reply.status, session) {
             (status, _) if status.is_success() => {}
             // There is no session.

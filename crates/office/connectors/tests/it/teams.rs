@@ -57,9 +57,22 @@ async fn a_call_at_the_desk_is_not_read_back_although_it_appears_after_its_end()
 }
 
 #[tokio::test]
-async fn a_short_ring_at_the_desk_hides_no_later_call_in_teams() {
+async fn a_call_that_rings_at_the_desk_and_is_answered_in_teams_lights_the_lamp() {
     let mut leader = Leader::start(MockGraph::start(&["alice"]), &["alice"]).await;
-    leader.report("alice", Status::Ringing, Some("InACall")).await;
+    leader.report("alice", Status::Ringing, None).await;
+    leader.rounds(2).await;
+
+    leader.graph.state().set_activity("alice", "InACall");
+    leader.report("alice", Status::Available, Some("Available")).await;
+    leader.rounds(1).await;
+
+    assert_eq!(leader.stored(), [("alice".to_owned(), CALL)]);
+}
+
+#[tokio::test]
+async fn a_short_call_at_the_desk_hides_no_later_call_in_teams() {
+    let mut leader = Leader::start(MockGraph::start(&["alice"]), &["alice"]).await;
+    leader.report("alice", Status::OnThePhone, Some("InACall")).await;
     leader.report("alice", Status::Unreachable, None).await;
     leader.rounds(2).await;
 
@@ -82,14 +95,14 @@ async fn a_change_in_teams_repeats_no_write() {
 }
 
 #[tokio::test]
-async fn a_desk_phone_that_rings_during_a_call_in_teams_leaves_the_lamp_lit() {
+async fn a_call_at_the_desk_during_a_call_in_teams_leaves_the_lamp_lit() {
     let mut leader = Leader::start(MockGraph::start(&["alice", "bob"]), &["alice", "bob"]).await;
     leader.report("alice", Status::Away, Some("Away")).await;
     leader.report("bob", Status::OnThePhone, Some("InACall")).await;
     leader.graph.state().set_activity("alice", "InACall");
     leader.rounds(2).await;
 
-    leader.report("alice", Status::Ringing, None).await;
+    leader.report("alice", Status::OnThePhone, None).await;
     leader.rounds(2).await;
     leader.report("alice", Status::Away, Some("Away")).await;
     leader.rounds(2).await;
