@@ -10,6 +10,7 @@ use catalogue::succession::is_extension;
 use catalogue::{Catalogue, PeopleQuery};
 use pbx::CheckedPbx;
 use pbx::check::PbxResponse;
+use proto::v1::{Person, SourceKind};
 use ring::rand::{SecureRandom, SystemRandom};
 use sip::digest::Challenge;
 use sip::remote::{RemoteServer, SubscriberTag};
@@ -36,6 +37,8 @@ struct Exchange<'a> {
 
 /// T1 of RFC 3261. A request is given up after two of these intervals, because a client of the API waits.
 const RETRANSMIT: Duration = Duration::from_millis(500);
+/// The people among whom a sender is searched. The search is repeated for as long as a PBX of an unknown kind is silent.
+const MAX_SEARCHED: usize = 500;
 /// The status with which a dispatcher answers a request that it cannot send.
 const FLOW_FAILED: u16 = 430;
 
@@ -156,18 +159,24 @@ impl Exchange<'_> {
     }
 }
 
-/// Returns the sender of the requests without a password: the account, or else an extension of the domain. Asterisk logs each request of
-/// an unknown sender as a failed log-in, and fail2ban would ban the address of all phones after a few checks.
+/// Returns the sender of the requests without a password: the account, or else an extension that the PBX has named. Asterisk logs each
+/// request of an unknown sender as a failed log-in, and fail2ban would ban the address of all phones after a few checks.
 pub fn known_sender(pbx: &CheckedPbx, catalogue: &Catalogue) -> String {
     let domain = &pbx.settings.domain;
     let query = PeopleQuery { domains: std::slice::from_ref(domain), ..PeopleQuery::default() };
     if pbx.settings.user.is_none()
-        && let Some(person) = catalogue.find(query).find(|person| is_extension(person.address()))
-        && let Some((extension, _)) = person.address().split_once('@')
+        && let Some(person) =
+            catalogue.find(query).take(MAX_SEARCHED).map(|found| found.person()).find(is_known_at_pbx)
+        && let Some((extension, _)) = person.address.split_once('@')
     {
         return format!("sip:{extension}@{}", pbx.host_in(domain));
     }
     pbx.uri_in(domain)
+}
+
+fn is_known_at_pbx(person: &Person) -> bool {
+    let is_listed = person.provenance.as_ref().is_some_and(|origin| origin.numbered_by() == SourceKind::Pbx);
+    is_extension(&person.address) && (is_listed || person.vouching.is_some())
 }
 
 fn registrar(pbx: &CheckedPbx) -> String {
