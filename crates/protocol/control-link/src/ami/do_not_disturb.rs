@@ -90,6 +90,10 @@ impl DoNotDisturb {
                 vec![entry("DBPut").with("Val", "YES"), set_device(&key, LIT), set_device(&lamp, BUSY)]
             }
             Step::Ending => vec![entry("DBDel"), set_device(&lamp, DARK), set_device(&key, "NOT_INUSE")],
+            // The later choice takes over what the user has set at the PBX, which would otherwise outlast the end time of that choice.
+            Step::Set if is_on && wanted.ends_do_not_disturb && extensions.state_of(&key) != LIT => {
+                vec![set_device(&key, LIT)]
+            }
             Step::Set | Step::Ended => Vec::new(),
         }
     }

@@ -111,8 +111,8 @@ const MAX_OPEN: usize = 32;
 const MAX_OPEN_CALLS: usize = 32;
 /// The contexts in which a hint with a pattern is searched.
 const MAX_ASKED_CONTEXTS: usize = 8;
-/// The extensions in a warning.
-const MAX_NAMED: usize = 10;
+/// In one warning.
+const MAX_LEFTOVERS: usize = 10;
 /// `Reason` of a call to a busy phone.
 const BUSY: &str = "5";
 /// A call that fails later was declined by a person, for which Asterisk gives the same reason as for a missing phone.
@@ -385,8 +385,12 @@ impl AmiSession {
                 }
                 connection.list_at =
                     Some(now + if connection.complete_lists < EARLY_LISTS { LIST_SOON } else { LIST_EVERY });
-                let warning =
-                    connection.warning.take().or(refusal).or_else(|| connection.diagnose(&self.settings));
+                let warning = connection
+                    .warning
+                    .take()
+                    .or(refusal)
+                    .or_else(|| connection.diagnose(&self.settings))
+                    .or_else(|| connection.leftovers(&self.settings));
                 let extensions = connection.extensions.count();
                 if connection.complete_lists >= EARLY_LISTS && extensions > 0 && !connection.is_full {
                     let domain = self.settings.domain.clone();
@@ -546,7 +550,7 @@ impl Connection {
         } else if lamp.is_some_and(|device| !self.extensions.is_in_a_hint(device)) {
             "no hint has the device of `ami.lamps.device`, so it lights no lamp; check it against `core show hints`"
         } else {
-            return self.leftovers(settings);
+            return None;
         };
         Some(warning.to_owned())
     }
@@ -554,22 +558,25 @@ impl Connection {
     /// Names the extensions that get no calls because of what Vedette has set, and may not end since a setting was turned off.
     fn leftovers(&self, settings: &AmiSessionSettings) -> Option<String> {
         let extensions = &self.extensions;
-        let has_leftover = |name: &&String| {
-            !settings.shares_dnd && is_set_by_vedette(name, extensions, &settings.dnd)
-                || !settings.pauses_agents() && extensions.queues.has_own_pause(name)
-        };
-        let mut names: Vec<_> = extensions.names().filter(has_leftover).map(String::as_str).collect();
-        if names.is_empty() {
+        let mut found = Vec::new();
+        for name in extensions.names() {
+            if !settings.shares_dnd && is_set_by_vedette(name, extensions, &settings.dnd) {
+                found.push(format!("do not disturb of {name}"));
+            }
+            if !settings.pauses_agents() && extensions.queues.has_own_pause(name) {
+                found.push(format!("the pause of {name}"));
+            }
+        }
+        if found.is_empty() {
             return None;
         }
-        if names.len() > MAX_NAMED {
-            names.truncate(MAX_NAMED);
-            names.push("...");
+        if found.len() > MAX_LEFTOVERS {
+            found.truncate(MAX_LEFTOVERS);
+            found.push("...".to_owned());
         }
-        let names = names.join(", ");
+        let found = found.join(", ");
         Some(format!(
-            "Vedette has set do not disturb or a pause for {names}, and may not end it; end it at the PBX, or turn \
-             `shares_dnd` or `dnd_pauses` on again"
+            "Vedette may not end what it has set ({found}); end that at the PBX, or turn `shares_dnd` or `dnd_pauses` on again"
         ))
     }
 

@@ -34,15 +34,22 @@ fn a_do_not_disturb_of_the_pbx_ends_only_by_a_later_choice() {
     pbx.wish(Status::Available, "");
     assert!(pbx.actions("DBDel", "Key").is_empty());
 
-    pbx.session.set_wish(Wish {
-        user: "alice".into(),
-        domain: "lab.test".into(),
-        names: vec!["101".into()],
-        status: Status::Available,
-        note: None,
-        ends_do_not_disturb: true,
-    });
-    pbx.run();
+    choose_later(&mut pbx, Status::Available);
+    assert_eq!(pbx.actions("DBDel", "Key"), ["101"]);
+}
+
+#[test]
+fn a_do_not_disturb_of_the_pbx_ends_with_a_later_choice_of_it_but_not_with_quiet_hours() {
+    let mut pbx = sharing();
+    pbx.set_device(KEY, "BUSY");
+    pbx.set_device(LAMP, "BUSY");
+
+    pbx.wish(Status::DoNotDisturb, "");
+    pbx.wish(Status::Available, "");
+    assert!(pbx.actions("DBDel", "Key").is_empty());
+
+    choose_later(&mut pbx, Status::DoNotDisturb);
+    pbx.wish(Status::Available, "");
     assert_eq!(pbx.actions("DBDel", "Key"), ["101"]);
 }
 
@@ -71,7 +78,7 @@ fn a_link_that_may_not_write_names_what_an_earlier_link_has_set() {
 
         pbx.pass(60);
 
-        assert_eq!(pbx.warning().contains("for 101, and may not end it"), is_named, "{key} {reason}");
+        assert_eq!(pbx.warning().contains("of 101); end that at the PBX"), is_named, "{key} {reason}");
         assert!(pbx.actions("DBDel", "Key").is_empty() && pbx.actions("QueuePause", "Queue").is_empty());
     }
 }
@@ -173,6 +180,19 @@ fn the_own_pause_ends_although_a_reload_has_dropped_its_reason() {
     pbx.wish(Status::Available, "");
 
     assert_eq!(pbx.actions("QueuePause", "Paused"), ["true", "false"]);
+}
+
+/// Passes a status that the user has chosen after the PBX reported do not disturb.
+fn choose_later(pbx: &mut Pbx, status: Status) {
+    pbx.session.set_wish(Wish {
+        user: "alice".into(),
+        domain: "lab.test".into(),
+        names: vec!["101".into()],
+        status,
+        note: None,
+        ends_do_not_disturb: true,
+    });
+    pbx.run();
 }
 
 fn sharing() -> Pbx {
