@@ -17,7 +17,7 @@ pub const MAX_LAG: Duration = Duration::from_secs(300);
 /// The shortest session, and the shortest time between two sessions with one pair. It is longer than the time between two polls: the echo
 /// of a short call could otherwise pass unseen, and the next call in Teams would be taken for it.
 const MIN_SESSION: Duration = Duration::from_secs(4);
-/// The same while no poll has followed the change, as after a start.
+/// Replaces [`MIN_SESSION`] while no poll has followed the change: after a start, or where polls are further apart.
 const MIN_UNPOLLED_SESSION: Duration = Duration::from_secs(16);
 /// An activity that Graph has not confirmed for this time is forgotten.
 const MAX_AGE: Duration = Duration::from_secs(600);
@@ -64,8 +64,8 @@ struct Echo {
     /// When this connector last began, renewed or ended a session with the pair; `None` if the session is only suspected.
     written_at: Option<Instant>,
     polled_at: Option<Instant>,
-    /// `ends` before the last request, in case Graph refuses that request.
-    former_end: Instant,
+    /// `ends` and `written_at` before the last request, in case Graph refuses that request.
+    former: (Instant, Option<Instant>),
 }
 
 impl Echoes {
@@ -91,7 +91,7 @@ impl Echoes {
         if !echo.lasts(now) {
             echo.awaited = echo.awaited.saturating_add(1);
         }
-        echo.former_end = echo.ends;
+        echo.former = (echo.ends, echo.written_at);
         echo.ends = now + lifetime;
         echo.written_at = Some(now);
         true
@@ -100,7 +100,7 @@ impl Echoes {
     /// Undoes [`Self::begin_write`] for a request that Graph has refused, and whose echo will therefore never appear.
     pub fn cancel_write(&mut self, id: &str, pair: Pair, now: Instant) {
         let Some(echo) = self.0.get_mut(id).and_then(|recent| recent.echoes.get_mut(&pair)) else { return };
-        echo.ends = echo.former_end;
+        (echo.ends, echo.written_at) = echo.former;
         if !echo.lasts(now) {
             echo.awaited = echo.awaited.saturating_sub(1);
         }
@@ -174,7 +174,7 @@ impl Recent {
 
 impl Echo {
     fn ended(now: Instant) -> Echo {
-        Echo { ends: now, awaited: 0, shown_at: None, written_at: None, polled_at: None, former_end: now }
+        Echo { ends: now, awaited: 0, shown_at: None, written_at: None, polled_at: None, former: (now, None) }
     }
 
     fn lasts(&self, now: Instant) -> bool {

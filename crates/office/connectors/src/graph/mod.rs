@@ -41,6 +41,7 @@ use presence::time::Timestamp;
 use presences::Presences;
 pub use reader::{GroupPeople, GroupPerson, ReadingGroup, ReadingHealth, TeamsReader};
 pub use readings::InheritedReading;
+use readings::Lookup;
 use serde_json::{Value, json};
 use session::Session;
 use tokio::time::Instant;
@@ -107,7 +108,10 @@ impl Graph {
         let has_busy = settings.statuses.iter().any(|name| name.trim().eq_ignore_ascii_case("busy"));
         shown.extend(has_busy.then_some(Status::Occupied));
         if shown.is_empty() {
-            shown.extend(session::SHOWN);
+            // A call often rings at the desk and in Teams. If the user answers in Teams, the echo of the ring would hide that call.
+            shown.extend(
+                session::SHOWN.into_iter().filter(|status| !settings.read || *status != Status::Ringing),
+            );
         }
         let url = settings.url.trim_end_matches('/').to_owned();
         let uri = client.guard().check_url(&url)?;
@@ -144,10 +148,6 @@ impl Graph {
         client: &GuardedClient,
     ) -> Result<DeliveryResult, DeliveryResult> {
         let state = delivery.state();
-        // A call often rings at the desk and in Teams. If the user answers in Teams, the echo of the ring would hide that call to its end.
-        if self.reads && state.status == Status::Ringing {
-            return Ok(DeliveryResult::Delivered { renew: None });
-        }
         let session = match delivery {
             Delivery::Send(state) if self.shown.contains(&state.status) => Session::of(state.status),
             _ => Session::None,
@@ -162,6 +162,10 @@ impl Graph {
 
         if let Some(wait) = self.echoes.lock().time_until_write(&id, Pair::of(session), Instant::now()) {
             return Ok(DeliveryResult::Delivered { renew: Some(wait) });
+        }
+        if self.reads {
+            // A log-in that failed after `begin_write` would leave an echo to wait for, although nothing was sent.
+            self.login.token(None, client).await?;
         }
         let is_withheld = Pair::of(session)
             .filter(|_| self.reads)
@@ -277,10 +281,16 @@ impl Graph {
         echoes.read(id, shown, now).map(Activity::status)
     }
 
-    /// Returns the object id of a user as the directory has it now.
-    async fn look_up(&self, user: &str, client: &GuardedClient) -> Result<Option<String>, DeliveryResult> {
-        self.users.lock().remove(user);
-        self.object_id(user, client).await
+    /// Returns the object id of a user. A first lookup shares that of the writes, which halves the requests after a start.
+    async fn look_up(
+        &self,
+        lookup: &Lookup,
+        client: &GuardedClient,
+    ) -> Result<Option<String>, DeliveryResult> {
+        if lookup.is_repeat {
+            self.users.lock().remove(&lookup.name);
+        }
+        self.object_id(&lookup.name, client).await
     }
 
     /// Returns the object id of a user in lower case; `None` if there is none.

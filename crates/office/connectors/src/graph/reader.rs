@@ -14,7 +14,7 @@ use tracing::{debug, info, warn};
 
 use super::Graph;
 use super::presences::Presences;
-use super::readings::{Backoff, Change, InheritedReading, LIFETIME, Readings};
+use super::readings::{Backoff, Change, InheritedReading, LIFETIME, Lookup, Readings};
 use crate::deliveries::DeliveryResult;
 use crate::guard::GuardedClient;
 use crate::lease::with_lease;
@@ -233,8 +233,7 @@ impl Rounds<'_> {
         if due.is_empty() {
             self.lookups = Backoff::default();
         }
-        let ask =
-            |(user, name): (PresentityKey, String)| async move { (graph.look_up(&name, client).await, user) };
+        let ask = |lookup: Lookup| async move { (graph.look_up(&lookup, client).await, lookup.user) };
         let mut answers = stream::iter(due).map(ask).buffer_unordered(*connections);
         // A refusal may concern one user, who must not hold up the others. A missing permission refuses all, so the attempts are limited.
         let mut refusals = 0;

@@ -53,6 +53,14 @@ pub enum InheritedReading {
 /// Gives a user's source this status, or removes the source.
 pub type Change = (PresentityKey, Option<Status>);
 
+/// A search for the object id of a user.
+pub struct Lookup {
+    pub user: PresentityKey,
+    /// The principal name or the mail address.
+    pub name: String,
+    pub is_repeat: bool,
+}
+
 /// The pause of one kind of request after its failures.
 #[derive(Default)]
 pub struct Backoff {
@@ -116,12 +124,20 @@ impl Readings {
         }
     }
 
-    /// Returns the users whose object id must be looked up, with their names. Lit lamps come first, because they would go dark after
+    /// Returns the users whose object id must be looked up. Lit lamps come first, because they would go dark after
     /// [`SILENCE`], and new users before repeats.
-    pub fn due_lookups(&self, now: Instant) -> Vec<(PresentityKey, String)> {
+    pub fn due_lookups(&self, now: Instant) -> Vec<Lookup> {
         let mut due: Vec<_> = self.users.iter().filter(|(_, user)| user.needs_lookup(now)).collect();
         due.sort_by_key(|(_, user)| (user.looked_up_at.is_some(), user.read.is_none()));
-        due.into_iter().filter_map(|(key, user)| Some((key.clone(), user.name.clone()?))).collect()
+        due.into_iter()
+            .filter_map(|(key, user)| {
+                Some(Lookup {
+                    user: key.clone(),
+                    name: user.name.clone()?,
+                    is_repeat: user.looked_up_at.is_some(),
+                })
+            })
+            .collect()
     }
 
     /// `None`: Graph has no such user.
@@ -203,6 +219,11 @@ impl Readings {
     /// Returns a line for each reason for which single users have no status from Teams.
     pub fn passed_over(&self) -> Vec<String> {
         let mut lines = Vec::new();
+        if self.users.values().any(|user| user.name.is_some() && user.looked_up_at.is_none()) {
+            lines.push(
+                "reading: some people are not looked up yet; more `connections` make that faster".to_owned(),
+            );
+        }
         if self.users.values().any(|user| user.is_unknown) {
             lines.push("reading: Microsoft Graph has no presence of some people; check `user`, and their mail addresses".to_owned());
         }
