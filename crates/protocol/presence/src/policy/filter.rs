@@ -5,7 +5,7 @@
 //!
 //! The compositor writes a status in several places, because phones read different ones. A watcher without the permission for
 //! activities sees it in none of them: not in `<rpid:activities>`, `<vedette:status>` and Digium's extension, nor in a note that is
-//! the name of a status, nor in the services that exist only while the person chats.
+//! the name of a status, nor in the services that exist only while the person chats or has a status.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -21,7 +21,7 @@ use crate::format::trim;
 use crate::status::Status;
 use crate::time::Timestamp;
 
-/// The id of the closed service that stands for hidden ones. The compositor gives it to a presentity without services, so that
+/// The id of the service that stands for hidden ones. The compositor gives it to a presentity without services, so that
 /// hidden and offline look the same.
 const NO_SERVICE: &str = "reachability";
 
@@ -60,9 +60,19 @@ struct Filter<'p> {
 impl Filter<'_> {
     /// Writes the permitted parts in the order of the compositor.
     fn document(&mut self, document: &Document) {
-        let services: Vec<Tuple> = document.tuples().filter(|tuple| self.shows_service(*tuple)).collect();
+        let mut services: Vec<Tuple> = document.tuples().filter(|tuple| self.shows_service(*tuple)).collect();
+        let is_open = |tuple: &Tuple| tuple.basic() == Some(Basic::Open);
+        let is_available = services.iter().any(is_open);
+        let entity = document.entity().unwrap_or_default();
+        // Each call and each status adds a bare service, whose id and place would show when the hidden activity begins and ends.
+        if !self.permissions.shows_activities() && self.permissions.services.is_all() {
+            services.retain(|tuple| !self.is_bare(*tuple, &entity));
+        }
         // Lamps need a basic status.
-        if services.iter().all(|tuple| tuple.basic().is_none()) {
+        if is_available && !services.iter().any(is_open) {
+            self.page.ids.claim(NO_SERVICE);
+            Service::of(&entity, NO_SERVICE, Basic::Open).write(&mut self.page);
+        } else if services.iter().all(|tuple| tuple.basic().is_none()) {
             self.no_service();
         }
         services.into_iter().for_each(|tuple| self.service(tuple));
@@ -91,6 +101,17 @@ impl Filter<'_> {
     fn shows_service(&self, tuple: Tuple) -> bool {
         let is_permitted = self.selects(&self.permissions.services, Traits::of_service(tuple));
         is_permitted && (self.permissions.shows_activities() || !is_for_chat(tuple))
+    }
+
+    /// Returns whether the watcher would see no more of a service than that the presentity's own address is open or closed.
+    fn is_bare(&self, tuple: Tuple, entity: &str) -> bool {
+        let Some((id, basic)) = tuple.id().zip(tuple.basic()) else { return false };
+        let mut seen = Filter { permissions: self.permissions, page: Page::default() };
+        seen.page.locations = self.page.locations;
+        seen.service(tuple);
+        let mut bare = Page::default();
+        Service::of(entity, &id, basic).write(&mut bare);
+        seen.page.finish(entity) == bare.finish(entity)
     }
 
     fn selects(&self, granted: &Granted<BTreeSet<Occurrence>>, traits: Traits) -> bool {

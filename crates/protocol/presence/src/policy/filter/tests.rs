@@ -170,6 +170,26 @@ fn without_activities_a_watcher_sees_only_whether_a_call_makes_sense() {
 }
 
 #[test]
+fn without_activities_a_call_changes_no_byte() {
+    let phone = presence(
+        "<tuple id='phone'><status><basic>open</basic></status><contact>sip:1@lab.test</contact></tuple>",
+    );
+    let status = |status| Status::document(Some(status), ALICE, None, &[]);
+    let call = status(Status::OnThePhone);
+    let call = Contribution { scope: "calls", newest: 1, document: &call, origin: SourceOrigin::Program };
+    let seen = |sources: &[Contribution]| named(&[]).filter(&compose(ALICE, sources, true).document);
+
+    for other in
+        [presence("").into_bytes(), phone.into_bytes(), status(Status::Available), status(Status::Away)]
+    {
+        let other = Contribution { scope: "other", document: &other, ..Contribution::default() };
+
+        assert_eq!(text(&seen(&[other, call])), text(&seen(&[other])));
+        assert!(text(&seen(&[other])).contains("open"));
+    }
+}
+
+#[test]
 fn a_comment_is_a_note_without_the_name_of_the_status() {
     for (status, comment, note) in [
         (Status::DoNotDisturb, "till 3", "<dm:note>till 3</dm:note>"),
