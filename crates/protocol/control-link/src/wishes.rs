@@ -81,6 +81,10 @@ impl<Name: Clone + Ord> Wishes<Name> {
         self.wanted.get(name)
     }
 
+    pub fn get_mut(&mut self, name: &Name) -> Option<&mut Wanted> {
+        self.wanted.get_mut(name)
+    }
+
     /// Makes a lamp due, after a change at the PBX.
     pub fn check(&mut self, name: Name) {
         if self.wanted.contains_key(&name) {

@@ -63,16 +63,18 @@ impl DoNotDisturb {
     pub fn actions(
         &mut self,
         name: &str,
-        wanted: &Wanted,
+        wanted: &mut Wanted,
         extensions: &Extensions,
         device: &NameTemplate,
     ) -> Vec<Action> {
         debug_assert!(!self.is_writing(name));
         let is_on = is_on(name, extensions, device);
+        // A choice replaces one do not disturb of the PBX, and not the next that the user sets there.
+        let replaces = is_on && std::mem::take(&mut wanted.ends_do_not_disturb);
         let step = self.steps.remove(name);
         let next = if wanted.status == Status::DoNotDisturb && extensions.has(name) {
             if is_on || step == Some(Step::Set) { Step::Set } else { Step::Setting }
-        } else if is_on && wanted.ends_do_not_disturb || is_set_by_vedette(name, extensions, device) {
+        } else if replaces || is_set_by_vedette(name, extensions, device) {
             Step::Ending
         } else if step == Some(Step::Ended) {
             Step::Ended
@@ -91,7 +93,7 @@ impl DoNotDisturb {
             }
             Step::Ending => vec![entry("DBDel"), set_device(&lamp, DARK), set_device(&key, "NOT_INUSE")],
             // The later choice takes over what the user has set at the PBX, which would otherwise outlast the end time of that choice.
-            Step::Set if is_on && wanted.ends_do_not_disturb && extensions.state_of(&key) != LIT => {
+            Step::Set if replaces && extensions.state_of(&key) != LIT => {
                 vec![set_device(&key, LIT)]
             }
             Step::Set | Step::Ended => Vec::new(),

@@ -287,7 +287,7 @@ impl AmiSession {
     /// Returns the actions that make the PBX follow the status of a user.
     fn actions_for(&mut self, name: &String) -> Vec<Action> {
         let mut actions = Vec::new();
-        let (Some(connection), Some(wanted)) = (&mut self.connection, self.wishes.get(name)) else {
+        let (Some(connection), Some(wanted)) = (&mut self.connection, self.wishes.get_mut(name)) else {
             return actions;
         };
         // The report of that change makes the name due again. Until then the known states of its devices are outdated.
@@ -555,7 +555,7 @@ impl Connection {
         Some(warning.to_owned())
     }
 
-    /// Names the extensions that get no calls because of what Vedette has set, and may not end since a setting was turned off.
+    /// Names the extensions that get no calls because of what Vedette has set, and cannot end since a setting was turned off.
     fn leftovers(&self, settings: &AmiSessionSettings) -> Option<String> {
         let extensions = &self.extensions;
         let mut found = Vec::new();
@@ -576,7 +576,7 @@ impl Connection {
         }
         let found = found.join(", ");
         Some(format!(
-            "Vedette may not end what it has set ({found}); end that at the PBX, or turn `shares_dnd` or `dnd_pauses` on again"
+            "Vedette cannot end what it has set ({found}); end that at the PBX, or turn `shares_dnd` or `dnd_pauses` on again"
         ))
     }
 

@@ -36,6 +36,9 @@ fn a_do_not_disturb_of_the_pbx_ends_only_by_a_later_choice() {
 
     choose_later(&mut pbx, Status::Available);
     assert_eq!(pbx.actions("DBDel", "Key"), ["101"]);
+
+    pbx.set_device(LAMP, "BUSY");
+    assert_eq!(pbx.actions("DBDel", "Key").len(), 1, "the same choice does not end the next");
 }
 
 #[test]
