@@ -279,6 +279,12 @@ impl Jobs {
         self.pbx.entry(domain)
     }
 
+    /// Returns whether a do not disturb that the PBX of a domain reports decides no call. FusionPBX does not report each end, so calls would
+    /// be refused that the switch lets through.
+    pub fn leaves_do_not_disturb_to_pbx(&self, domain: &str) -> bool {
+        self.pbx(domain).is_some_and(|pbx| pbx.has_control_link && pbx.kind == Some(sip::PbxKind::FreeSwitch))
+    }
+
     /// Notes that a page or a program follows these users at this replica.
     pub fn note_board<'a>(&mut self, cx: &mut Context<'_>, users: impl Iterator<Item = &'a PresentityKey>) {
         self.pbx.note_board(cx, users);

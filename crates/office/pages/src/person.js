@@ -13,7 +13,8 @@ async function renewMyStatus() {
   const form = statusForm();
   const fresh = page?.querySelector("form[data-page]");
   const isInUse = form.contains(document.activeElement) || form.elements.note.value !== form.elements.note.defaultValue;
-  if (!fresh || isInUse || fresh.elements.was.value === form.elements.was.value) return;
+  const isSame = (name) => fresh.elements[name].value === form.elements[name].value;
+  if (!fresh || isInUse || ["was", "status"].every(isSame)) return;
   form.replaceWith(fresh);
   prepare(fresh);
 }

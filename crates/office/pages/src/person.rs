@@ -196,7 +196,7 @@ async fn page(
         after_hours: calls.target_after_hours().map(|target| target.uri(who.domain())),
         is_do_not_disturb: Status::parse(&state.status) == Some(Status::DoNotDisturb),
         is_pbx_down,
-        is_ignored: ignored.is_some() && !is_quiet_at_pbx(&sources.sources),
+        is_ignored: ignored.is_some(),
         is_direct: details.as_ref().is_some_and(|details| details.pbx_calls_directly),
         lacks_phone: details.as_ref().is_some_and(|details| details.phones.is_empty())
             && !sources.sources.iter().any(shows_phone),
@@ -217,6 +217,9 @@ async fn page(
         && Status::parse(shown.status)
             .is_some_and(|seen| seen != status && ![Status::Unreachable, Status::Custom].contains(&seen));
     let stored_note = own_note(status, chosen.map_or("", |source| &source.note));
+    let is_quiet_at_pbx = is_quiet_at_pbx(&sources.sources) && !chosen.is_some_and(is_quiet);
+    // "Save" sends the status of the form, which would end the PBX's do not disturb unasked. So the user must click a status.
+    let preselected = (!is_quiet_at_pbx).then_some(status);
     let is_typed = typed.has("note");
     let note = if is_typed { typed.get("note").to_owned() } else { stored_note.clone() };
     let until = chosen.filter(|source| source.expires > 0 && !source.status.is_empty()).map(|source| {
@@ -251,7 +254,7 @@ async fn page(
     let watching =
         watching.into_iter().map(|who| Watching { is_named: handling(&who) == Some(Handling::Allow), who });
     let blocked = named.iter().filter(|(_, handling)| **handling != Handling::Allow);
-    let mut choices = choices(Some(status));
+    let mut choices = choices(preselected);
     for choice in choices.iter_mut().filter(|choice| choice.name == Status::DoNotDisturb.name()) {
         if calls.has_quiet_hours() {
             choice.hint = t("me-quiet-only");
@@ -265,7 +268,7 @@ async fn page(
         next_call: next_call.sentence(&calls.names),
         ignored: ignored.as_deref().map(sentence).unwrap_or_default(),
         suggestions: calls.names.suggestions(&calls.limits),
-        status: status.name(),
+        status: preselected.map_or("", Status::name),
         chosen_at: chosen.map(|source| source.position.clone()).unwrap_or_default(),
         until,
         keeps_end: !is_typed || typed.get("for").starts_with(ENDS),
@@ -289,7 +292,7 @@ async fn page(
         problem,
         is_outweighed,
         doubts,
-        is_quiet_at_pbx: is_quiet_at_pbx(&sources.sources) && !chosen.is_some_and(is_quiet),
+        is_quiet_at_pbx,
         is_open_to_colleagues,
         waiting,
         watching: watching.collect(),

@@ -36,9 +36,14 @@ pub type Invalid = String;
 
 /// `sources` and `domain` are those of the called user.
 pub fn call_decision(decision: Decision, sources: &[LiveSource], domain: &str) -> v1::CallDecision {
+    let mut of_pbx = sources.iter().filter(|live| SourceOrigin::of_source(&live.source) == SourceOrigin::Pbx);
     let at_pbx = sources.iter().find_map(|live| forward_at_pbx(&live.source, &live.event, &live.document));
-    let mut made =
-        v1::CallDecision { forward_at_pbx: at_pbx.unwrap_or_default(), ..v1::CallDecision::default() };
+    let mut made = v1::CallDecision {
+        forward_at_pbx: at_pbx.unwrap_or_default(),
+        do_not_disturb_at_pbx: of_pbx
+            .any(|live| summarize(&live.document).status == Some(Status::DoNotDisturb)),
+        ..v1::CallDecision::default()
+    };
     let action = match decision {
         Decision::Ring { if_busy, if_unanswered } => {
             made.if_busy = if_busy.map(|target| target.uri(domain)).unwrap_or_default();

@@ -111,14 +111,19 @@ pub fn bytes(file: &Path) -> Result<Vec<u8>, Failure> {
 }
 
 fn view(decision: &CallDecision) -> String {
-    let CallDecision { action, target, reason, if_busy, if_unanswered, answer_seconds, forward_at_pbx } =
-        decision;
+    let CallDecision {
+        action, target, reason, if_busy, if_unanswered, answer_seconds, forward_at_pbx, ..
+    } = decision;
     match action {
         _ if !forward_at_pbx.is_empty() => {
             format!("is forwarded to {} by the PBX; that forward ends only there", printable(forward_at_pbx))
         }
-        CallAction::Forward => format!("is forwarded to {}", printable(target)),
         CallAction::Refuse => format!("is refused: {}", printable(reason)),
+        _ if decision.do_not_disturb_at_pbx => {
+            let by_rules = view(&CallDecision { do_not_disturb_at_pbx: false, ..decision.clone() });
+            format!("meets do not disturb at the PBX, which comes first; without that it {by_rules}")
+        }
+        CallAction::Forward => format!("is forwarded to {}", printable(target)),
         _ => {
             let busy = (!if_busy.is_empty()).then(|| format!("if busy it goes to {}", printable(if_busy)));
             let unanswered = (!if_unanswered.is_empty()).then(|| {
@@ -157,6 +162,8 @@ mod tests {
 
         assert_eq!(view(&rings), "rings; after 20 s without an answer to sip:201@a.test");
         assert_eq!(view(&refused), "is refused: In a meeting");
+        let quiet = CallDecision { do_not_disturb_at_pbx: true, ..rings };
+        assert!(view(&quiet).starts_with("meets do not disturb at the PBX"));
         let forwarded = CallDecision { forward_at_pbx: "0171".into(), ..refused };
         assert!(view(&forwarded).starts_with("is forwarded to 0171 by the PBX"));
     }

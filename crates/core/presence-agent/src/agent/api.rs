@@ -102,7 +102,7 @@ impl Agent {
                 );
             }
             ApiRequest::Decide { called, caller } => {
-                return reads::decide_call(cx, &mut self.decisions, ticket, called, caller);
+                return reads::decide_call(cx, &mut self.decisions, &self.jobs, ticket, called, caller);
             }
             ApiRequest::Explain { watcher, presentity, package, is_owner } => {
                 let question = AuthorisationRequest::of_subscription(

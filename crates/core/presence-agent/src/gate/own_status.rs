@@ -21,6 +21,8 @@ use crate::values::jobs::is_pbx_source;
 pub struct OwnStatus {
     /// `Available` if nothing is set.
     pub status: Status,
+    /// The status whose forwards apply.
+    pub status_for_calls: Status,
     pub note: Option<String>,
     /// The user has chosen a status after the PBX reported do not disturb.
     pub ends_do_not_disturb: bool,
@@ -58,6 +60,7 @@ impl Gate<'_> {
         let addresses = [key].into_iter().chain(self.shard.aliases(key.as_str()));
         OwnStatus {
             status: composed.status,
+            status_for_calls: composed.status_for_calls,
             note: composed.notes.into_iter().next(),
             ends_do_not_disturb: self.shard.presentity(key).is_some_and(has_later_choice),
             addresses: addresses.cloned().collect(),

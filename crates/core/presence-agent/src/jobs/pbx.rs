@@ -69,7 +69,7 @@ struct Known {
     ask_at: Instant,
     /// The documents from AMI, by package.
     reported: BTreeMap<&'static str, Bytes>,
-    /// Of the reported presence; see [`super::JobInput::PbxReported`].
+    /// The flag of the last reported presence; see [`super::JobInput::PbxReported`].
     may_end_choice: bool,
     // The other fields are for a main address.
     /// The aliases that billing named, and those that were found to be the user's.

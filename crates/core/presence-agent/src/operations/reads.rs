@@ -21,6 +21,7 @@ use crate::context::pending::{AuthorisationPurpose, Waiting};
 use crate::features::addresses;
 use crate::features::calls::decision::{Asker, Decisions, Question, Topic};
 use crate::gate::{Reader, Reason};
+use crate::jobs::Jobs;
 use crate::notifier::Notifier;
 
 /// Replies with the present user of an address.
@@ -52,17 +53,18 @@ pub(crate) fn answer_resolve(
 pub(crate) fn decide_call(
     cx: &mut Context<'_>,
     decisions: &mut Decisions,
+    jobs: &Jobs,
     ticket: ApiTicket,
     called: PresentityKey,
     caller: String,
 ) {
     let question = Question {
+        leaves_do_not_disturb_to_pbx: jobs.leaves_do_not_disturb_to_pbx(called.domain()),
         called,
         is_resolved: true,
         caller,
         topic: Topic::Call,
         asker: Asker::Api(ticket),
-        passes_pbx: false,
     };
     decisions.ask(cx, question);
 }

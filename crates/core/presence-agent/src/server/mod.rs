@@ -179,7 +179,7 @@ impl Server<'_> {
             _ => Topic::Call,
         };
         let question = Question {
-            passes_pbx: self.jobs.pbx(called.domain()).is_some_and(|pbx| pbx.applies_do_not_disturb()),
+            leaves_do_not_disturb_to_pbx: self.jobs.leaves_do_not_disturb_to_pbx(called.domain()),
             is_resolved: main_address.is_some(),
             called: main_address.unwrap_or(called),
             caller: checked.from.uri.to_owned(),

@@ -165,12 +165,6 @@ pub struct Pbx {
 }
 
 impl Pbx {
-    /// Returns whether a do not disturb that the PBX reports is left to the PBX. FusionPBX does not report each end, so a dispatcher would
-    /// refuse a call that the switch offers.
-    pub fn applies_do_not_disturb(&self) -> bool {
-        self.has_control_link && self.kind == Some(PbxKind::FreeSwitch)
-    }
-
     /// Returns whether the managers get no state from it: it is an upstream without an account or a control link.
     pub(crate) fn is_only_upstream(&self) -> bool {
         self.is_upstream && self.remote.is_none() && !self.has_control_link

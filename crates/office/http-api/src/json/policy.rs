@@ -155,6 +155,9 @@ pub struct CallDecision {
     /// The target of a forward of all calls that is set at the PBX. The PBX follows it by itself, so `action` does not include it.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub forward_at_pbx: String,
+    /// The PBX reports do not disturb. It may then refuse the call by itself, whatever `action` is.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub do_not_disturb_at_pbx: bool,
 }
 
 text_enum! {
@@ -167,7 +170,7 @@ text_enum! {
 }
 
 from_message!(CallDecision => CallDecision {
-    action, target, reason, if_busy, if_unanswered, answer_seconds, forward_at_pbx
+    action, target, reason, if_busy, if_unanswered, answer_seconds, forward_at_pbx, do_not_disturb_at_pbx
 });
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]

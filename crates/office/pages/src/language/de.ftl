@@ -69,6 +69,7 @@ me-call-ignored = Im Moment entscheidet allein die Telefonanlage, was mit einem 
 me-call-forwarded-at-pbx = Im Moment leitet die Telefonanlage alle Anrufe an { $target } weiter. Beenden Sie das dort: mit der Taste oder dem Code Ihres Telefons (*96 bei FreePBX) oder auf der Seite der Telefonanlage.
 me-call-direct = Im Moment werden Anrufe durchgestellt. Ohne Antwort oder bei besetzt entscheidet die Telefonanlage; die Weiterleitungen unten gelten dann möglicherweise nicht.
 me-call-not-quiet = { $sentence } „Nicht stören“ hält Anrufe nur während der Ruhezeiten unten ab.
+me-call-quiet-at-pbx = Im Moment weist die Telefonanlage Anrufe ab; sie kennt die Weiterleitungen und Ausnahmen dieser Seite nicht.
 me-call-pbx-down = Im Moment besteht keine Verbindung zur Telefonanlage; Anrufe kommen möglicherweise nicht an.
 me-call-link-down = Im Moment besteht keine Verbindung zur Telefonanlage; der Status Ihres Telefons ist daher unbekannt. Anrufe hängen nicht von dieser Verbindung ab.
 me-call-unknown = Was mit einem Anruf geschieht, lässt sich im Moment nicht prüfen.

@@ -61,6 +61,7 @@ me-call-ignored = Right now, the phone system alone decides what happens to a ca
 me-call-forwarded-at-pbx = Right now, the phone system forwards all calls to { $target }. End that there: with the key or the code of your phone (*96 on FreePBX), or on the page of the phone system.
 me-call-direct = Right now, calls are put through. If they are not answered or the line is busy, the phone system decides, and may ignore the forwards below.
 me-call-not-quiet = { $sentence } “Do not disturb” stops calls only during the quiet hours below.
+me-call-quiet-at-pbx = Right now, calls are refused by the phone system, which does not know the forwards and exceptions on this page.
 me-call-pbx-down = Right now, there is no connection to the phone system, so calls may not arrive.
 me-call-link-down = Right now, there is no connection to the phone system, so the status of your phone is unknown. Calls do not depend on this connection.
 me-call-unknown = What happens to a call cannot be checked right now.

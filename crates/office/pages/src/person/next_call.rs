@@ -32,6 +32,9 @@ impl NextCall {
         {
             return t("me-call-forwarded-at-pbx").with("target", decision.forward_at_pbx.clone());
         }
+        if self.decision.as_ref().is_some_and(|decision| decision.do_not_disturb_at_pbx) {
+            return t("me-call-quiet-at-pbx");
+        }
         if self.is_pbx_down {
             // A lost link stops no call of a PBX that neither asks nor sends its calls through a dispatcher.
             return if self.is_ignored { t("me-call-link-down") } else { t("me-call-pbx-down") };
@@ -90,7 +93,10 @@ mod tests {
             ..NextCall::default()
         };
         let at_pbx = v1::CallDecision { forward_at_pbx: "0171".into(), ..Default::default() };
+        let quiet =
+            v1::CallDecision { action: "forward".into(), do_not_disturb_at_pbx: true, ..Default::default() };
         for (call, words) in [
+            (NextCall { decision: Some(quiet), ..NextCall::default() }, "refused by the phone system"),
             (call("ring", ""), "the phone rings"),
             (call("ring", "sip:box@lab.test"), "ring for 20 s and then go to box@lab.test."),
             (NextCall { lacks_phone: true, ..call("ring", "") }, "no phone"),

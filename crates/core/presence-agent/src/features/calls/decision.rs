@@ -54,8 +54,8 @@ pub(crate) struct Question {
     pub caller: String,
     pub topic: Topic,
     pub asker: Asker,
-    /// The request passes a PBX that applies its own do not disturb; see [`crate::jobs::Pbx::applies_do_not_disturb`].
-    pub passes_pbx: bool,
+    /// See [`crate::jobs::Jobs::leaves_do_not_disturb_to_pbx`].
+    pub leaves_do_not_disturb_to_pbx: bool,
 }
 
 /// What a question is about.
@@ -204,8 +204,10 @@ impl Question {
 
     /// Returns the status whose rules apply.
     fn status(&self, cx: &mut Context<'_>) -> Status {
-        if self.passes_pbx && cx.shard.presentity(&self.called).and_then(do_not_disturb_at_pbx).is_some() {
-            return cx.gate.own_status(&self.called).status;
+        if self.leaves_do_not_disturb_to_pbx
+            && cx.shard.presentity(&self.called).and_then(do_not_disturb_at_pbx).is_some()
+        {
+            return cx.gate.own_status(&self.called).status_for_calls;
         }
         status_for_calls(cx, &self.called)
     }
