@@ -32,6 +32,8 @@ from lab import (
 )
 
 WATCHERS = 2000
+# Kamailio keeps each transaction for 5 s after its end. A fast machine would fill its default memory while the watchers subscribe.
+SUBSCRIPTIONS_PER_SECOND = 100
 LISTED = [str(number) for number in range(200, 260)]
 BUSY = LISTED[:50]
 # In seconds: the time for which the edge is down. After it the next regular retry of a NOTIFY is too late to pass a check.
@@ -101,8 +103,12 @@ class Edge:
     def burst(self) -> None:
         # All subscriptions have one user, so Kamailio sends them to one dispatcher.
         gateways = [Gateway("100", EDGE, transport=self.transport) for _ in range(20 if self.is_proxy else 1)]
+        subscriptions = []
         with ThreadPoolExecutor(10) as pool:
-            lamps = list(pool.map(lambda number: gateways[number % len(gateways)].watch("105"), range(WATCHERS)))
+            for number in range(WATCHERS):
+                subscriptions.append(pool.submit(gateways[number % len(gateways)].watch, "105"))
+                time.sleep(1 / SUBSCRIPTIONS_PER_SECOND)
+        lamps = [subscription.result() for subscription in subscriptions]
         require("all watchers are notified", lambda: all(lamp.cseq >= 0 for lamp in lamps))
         connections = self.connections()
 
