@@ -32,10 +32,11 @@ fn managers_whose_answers_take_120_ms_commit() {
 /// Its log accepts no entries while a thousand wait for the consumer.
 #[test]
 fn a_follower_without_room_is_not_sent_the_same_entries_again_and_again() {
-    let each_its_entry = NodeLimits { entry_commands: 1, entries_in_flight: 64, ..patient() };
+    let each_its_entry = NodeLimits { entry_commands: 1, entries_in_flight: 64, events: 1, ..patient() };
     let cluster = Cluster::start_wired(1, each_its_entry);
     let leader = cluster.leader(GROUP);
-    let (group, follower) = (cluster.group(leader, GROUP), (leader + 1) % 3);
+    let group = cluster.group(leader, GROUP);
+    let follower = (leader + 1) % 3;
     let pause = cluster.ledger(follower, GROUP).hold();
     let propose = |tickets: std::ops::Range<u64>| {
         for ticket in tickets.clone() {
@@ -44,16 +45,21 @@ fn a_follower_without_room_is_not_sent_the_same_entries_again_and_again() {
         }
         cluster.ledger(leader, GROUP).until_outcomes(tickets);
     };
-    propose(0..1_500);
-    let lag = || group.status().last_log - cluster.group(follower, GROUP).status().last_log;
-    until("a follower that lags", || lag() > 100);
+    propose(0..1_100);
+    // A follower that still has room could get all further entries in one append, and would then not lag.
+    until("a follower without room", || {
+        let status = cluster.group(follower, GROUP).status();
+        status.committed - status.applied > 1_024
+    });
+    propose(1_100..1_500);
 
     let (before, started) = (cluster.relays().sent(leader, follower), Instant::now());
     until("some time", || started.elapsed() > Duration::from_secs(1));
     let sent = cluster.relays().sent(leader, follower) - before;
 
-    println!("{sent} bytes in {:?} for {} entries of 1 kB", started.elapsed(), lag());
-    assert!(sent < 200_000, "{sent} bytes");
+    let lag = group.status().last_log - cluster.group(follower, GROUP).status().last_log;
+    assert!(lag >= 400, "{lag} entries");
+    assert!(sent < 200_000, "{sent} bytes in {:?} for {lag} entries of 1 kB", started.elapsed());
     drop(pause);
     cluster.ledger(follower, GROUP).until("every command", |page| page.state.len() == 1_500);
 }
