@@ -22,6 +22,8 @@ pub struct AsteriskState {
     pub crashes_at_calls: bool,
     /// Connections are closed at once.
     pub is_down: bool,
+    /// The events of the members of the queue 400.
+    members: String,
     connections: Vec<TcpStream>,
 }
 
@@ -69,6 +71,7 @@ impl Asterisk {
                 "DeviceStateList" => {
                     state.devices.iter().map(|(name, value)| device_event(name, value)).collect()
                 }
+                "QueueStatus" => state.members.clone(),
                 "Setvar" => {
                     state.set_device(action["Variable"].split(['(', ')']).nth(1)?, &action["Value"]);
                     String::new()
@@ -92,7 +95,20 @@ impl Asterisk {
 impl AsteriskState {
     pub fn set_device(&mut self, name: &str, value: &str) {
         self.devices.insert(name.into(), value.into());
-        self.connections.retain_mut(|stream| stream.write_all(device_event(name, value).as_bytes()).is_ok());
+        self.send(&device_event(name, value));
+    }
+
+    /// Makes an extension a paused agent of the queue 400.
+    pub fn add_paused_agent(&mut self, name: &str, reason: &str) {
+        let event = format!(
+            "Event: QueueMember\r\nQueue: 400\r\nLocation: PJSIP/{name}\r\nPaused: 1\r\nPausedReason: {reason}\r\n\r\n"
+        );
+        self.members.push_str(&event);
+        self.send(&event.replace("QueueMember", "QueueMemberAdded").replace("Location", "Interface"));
+    }
+
+    fn send(&mut self, event: &str) {
+        self.connections.retain_mut(|stream| stream.write_all(event.as_bytes()).is_ok());
     }
 }
 

@@ -79,9 +79,9 @@ mod tests {
         let agent =
             QueueAgent { queues, is_paused: true, reason: "<\"Lunch\" &".into(), since: Some(Timestamp(7)) };
         let document = agent.document(Status::Available, "sip:101@lab.test", "");
+        let of_pbx = Contribution { document: &document, origin: SourceOrigin::Pbx, ..Default::default() };
 
-        let composed =
-            compose("sip:101@lab.test", &[Contribution { document: &document, ..Default::default() }], false);
+        let composed = compose("sip:101@lab.test", &[of_pbx], false);
 
         assert_eq!((QueueAgent::of(&composed.document), composed.status), (Some(agent), Status::Available));
         assert_eq!(
@@ -91,15 +91,14 @@ mod tests {
     }
 
     #[test]
-    fn a_phone_cannot_replace_what_the_pbx_reports() {
+    fn only_a_pbx_reports_an_agent() {
         let entity = "sip:101@lab.test";
-        let of_pbx = Status::document(Some(Status::Available), entity, None, &[]);
-        let of_phone = QueueAgent::default().document(Status::Available, entity, "");
-        let sources = [
-            Contribution { scope: "pbx", document: &of_pbx, origin: SourceOrigin::Pbx, newest: 1 },
-            Contribution { scope: "phone", document: &of_phone, origin: SourceOrigin::Device, newest: 2 },
-        ];
+        let document = QueueAgent::default().document(Status::Available, entity, "");
 
-        assert_eq!(QueueAgent::of(&compose(entity, &sources, false).document), None);
+        for origin in [SourceOrigin::Device, SourceOrigin::Program, SourceOrigin::Person] {
+            let source = Contribution { document: &document, origin, ..Default::default() };
+
+            assert_eq!(QueueAgent::of(&compose(entity, &[source], false).document), None, "{origin:?}");
+        }
     }
 }

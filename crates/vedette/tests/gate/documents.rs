@@ -19,15 +19,14 @@ pub fn pidf(note: &str) -> String {
     presence(&format!("<tuple id='t'><status><basic>open</basic></status><note>{note}</note></tuple>"))
 }
 
-/// Returns what the owner's phone publishes. The gate treats its agent like the agent that a control link reports.
+/// Returns what the owner's phone publishes.
 pub fn pidf_with_location() -> String {
     presence(
         "<tuple id='t'><status><basic>open</basic><gp:geopriv xmlns:gp='urn:ietf:params:xml:ns:pidf:geopriv10'>\
          <gp:location-info><civicAddress xmlns='urn:ietf:params:xml:ns:pidf:geopriv10:civicAddr'><A3>marker-location</A3>\
          </civicAddress></gp:location-info><gp:usage-rules/></gp:geopriv></status><note>marker-phone-note</note></tuple>\
          <dm:person xmlns:dm='urn:ietf:params:xml:ns:pidf:data-model' xmlns:r='urn:ietf:params:xml:ns:pidf:rpid' id='p'>\
-         <r:activities><r:other>marker-activity</r:other></r:activities></dm:person>\
-         <v:agent xmlns:v='urn:vedette:presence' queues='400' paused='true' reason='marker-pause'/>",
+         <r:activities><r:other>marker-activity</r:other></r:activities></dm:person>",
     )
 }
 

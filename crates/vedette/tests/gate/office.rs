@@ -34,6 +34,7 @@ pub struct Office {
     sender: RecordedPhone,
     /// The SIP port of the PBX, which answers nothing.
     pbx: UdpSocket,
+    ami: Asterisk,
     stored_tokens: BTreeMap<Reader, String>,
     /// The id of the owner's session.
     session: OnceLock<String>,
@@ -78,6 +79,7 @@ impl Office {
             watcher,
             sender,
             pbx,
+            ami: Asterisk::start(),
             stored_tokens,
             session,
             scim_user: OnceLock::new(),
@@ -204,6 +206,8 @@ let token = json!({ "name": format!("{reader:?}"), "role": role, "scope": scope,
         let url = format!("http://{}/marker-calendar.ics", self.web);
         self.put(&format!("/v1/calendars/{OWNER}"), json!({ "url": url, "shows_titles": true }));
         self.wait_for(&format!("/v1/presence/{OWNER}/sources"), "marker-meeting");
+        self.ami.state().add_paused_agent("201", "marker-pause");
+        self.wait_for(&format!("/v1/presence/{OWNER}"), "marker-pause");
         self.set_status("away", "marker-note");
         self.put(
             &format!("/v1/presence/{}/sources/portal", OtherTenant.address()),
@@ -333,7 +337,7 @@ let token = json!({ "name": format!("{reader:?}"), "role": role, "scope": scope,
 
     fn store_pbx(&self) {
         let calls = json!({ "context": "phones", "allowed": ["202"], "pickup": "**" });
-        let ami = json!({ "server": Asterisk::start().address, "user": "ami", "password": "marker-ami-password", "calls": calls });
+        let ami = json!({ "server": self.ami.address, "user": "ami", "password": "marker-ami-password", "calls": calls, "queues": {} });
         let server = self.pbx.local_addr().expect("a bound socket has an address");
         let pbx = json!({ "server": server, "host": "marker-pbx-host.test", "user": "199", "password": "marker-pbx-password", "ami": ami });
         self.put("/v1/pbxs/vedette.test", pbx);

@@ -81,6 +81,8 @@ pub enum SourceOrigin {
     Observed,
     /// The PBX of the domain, at which the managers subscribe. It reports the state of the presentity's own phones.
     Pbx,
+    /// The part of a composed document that a watcher may see, which is composed again for its summary.
+    Composed,
 }
 
 /// The kind of the sources of both control links. Release 0.3.0 knows only this name.

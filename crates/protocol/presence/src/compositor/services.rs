@@ -49,7 +49,7 @@ impl<'s> Services<'s> {
         let origin = |source| sources.get(source).contribution.origin;
         let has_other_contact = |tuple: Tuple| tuple.contact().is_some_and(|contact| contact.uri != entity);
         let is_elsewhere = |tuple: &Placed<Tuple>| {
-            !matches!(origin(tuple.source), SourceOrigin::Device | SourceOrigin::Pbx)
+            !matches!(origin(tuple.source), SourceOrigin::Device | SourceOrigin::Pbx | SourceOrigin::Composed)
                 && has_other_contact(tuple.part)
         };
         let of_phones =

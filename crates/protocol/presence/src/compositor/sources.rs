@@ -180,12 +180,11 @@ impl<'s> Sources<'s> {
     /// Writes the other elements of the documents, equal ones once.
     pub fn write_extensions(&self, page: &mut Page) {
         let (mut seen, mut copied) = (BTreeSet::new(), BTreeSet::new());
-        let is_pbx = |source: &Source<'_>| source.contribution.origin == SourceOrigin::Pbx;
         for (source, extension) in self.each(|document| document.extensions()) {
-            // Otherwise a phone could hide the pause that the PBX reports, or claim a log-in.
+            // Only a PBX reports agents. Otherwise a phone could hide its pause, or claim a log-in.
+            let origin = self.get(source).contribution.origin;
             if QueueAgent::is_element(extension)
-                && !is_pbx(self.get(source))
-                && self.newest_first.iter().any(is_pbx)
+                && !matches!(origin, SourceOrigin::Pbx | SourceOrigin::Composed)
             {
                 continue;
             }

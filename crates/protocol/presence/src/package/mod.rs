@@ -212,7 +212,11 @@ impl Package {
         let whole = self.compose(view, event_state);
         let document = part.filter(&whole.document);
         // Its summary must not contain more than it does.
-        let permitted = Contribution { document: &document, ..Contribution::default() };
+        let permitted = Contribution {
+            document: &document,
+            origin: compositor::SourceOrigin::Composed,
+            ..Contribution::default()
+        };
         let composed = compositor::compose_view(view, event_state.entity, &[permitted], false);
         Composed { hides_location: whole.hides_location && part.shows_location(), ..composed }
     }
