@@ -65,7 +65,9 @@ impl Filter<'_> {
         let is_available = services.iter().any(is_open);
         let entity = document.entity().unwrap_or_default();
         // Each call and each status adds a bare service, whose id and place would show when the hidden activity begins and ends.
-        if !self.permissions.shows_activities() && self.permissions.services.is_all() {
+        // One service stands for them, unless the rule selects by id or class, which would hide that service from a second filter.
+        let stand_in = Traits { id: None, class: None, device_id: None, service_uri: Some(entity.clone()) };
+        if !self.permissions.shows_activities() && self.selects(&self.permissions.services, stand_in) {
             services.retain(|tuple| !self.is_bare(*tuple, &entity));
         }
         // Lamps need a basic status.

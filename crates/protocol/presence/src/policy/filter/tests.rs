@@ -177,15 +177,19 @@ fn without_activities_a_call_changes_no_byte() {
     let status = |status| Status::document(Some(status), ALICE, None, &[]);
     let call = status(Status::OnThePhone);
     let call = Contribution { scope: "calls", newest: 1, document: &call, origin: SourceOrigin::Program };
-    let seen = |sources: &[Contribution]| named(&[]).filter(&compose(ALICE, sources, true).document);
+    let only_sip = Granted::Only([Occurrence::ServiceUriScheme("sip".into())].into());
+    let rules = [named(&[]), Permissions { services: only_sip, ..named(&[]) }];
 
     for other in
         [presence("").into_bytes(), phone.into_bytes(), status(Status::Available), status(Status::Away)]
     {
         let other = Contribution { scope: "other", document: &other, ..Contribution::default() };
+        for permissions in &rules {
+            let seen = |sources: &[Contribution]| permissions.filter(&compose(ALICE, sources, true).document);
 
-        assert_eq!(text(&seen(&[other, call])), text(&seen(&[other])));
-        assert!(text(&seen(&[other])).contains("open"));
+            assert_eq!(text(&seen(&[other, call])), text(&seen(&[other])));
+            assert!(text(&seen(&[other])).contains("open"));
+        }
     }
 }
 
