@@ -51,7 +51,7 @@ pub enum Capability {
     Flows,
     /// Two entries of the catalogue can be merged, and a person records what its sources have done.
     Merges,
-    /// A stored PBX may share do not disturb, and read its queues.
+    /// A stored PBX may share do not disturb, and read its queues. Its forward outlasts a write of the call rules.
     SharedStatus,
     /// A stored connector can have the setting `read`.
     TeamsReading,

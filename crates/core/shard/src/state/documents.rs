@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use document_kinds::DocumentKind;
 use placement::{PresentityKey, Slot};
+use presence::compositor::SourceOrigin;
 use presence::entity_tag::EntityTag;
 use presence::package;
 use presence::position::Position;
@@ -97,8 +98,13 @@ impl Shard {
             }
             if kind == Some(DocumentKind::CallRules) && level.has(Capability::CallRulesOnKeys) {
                 // Level 2 stored the forwards of phone keys as sources. The writer has read them as part of the rules.
-                let keys =
-                    presentity.sources.extract_if(.., |_, source| source.event == package::FEATURE_KEYS);
+                // A forward that the PBX reports is no part of them.
+                let stays = |name: &str| {
+                    level.has(Capability::SharedStatus) && SourceOrigin::of_source(name) == SourceOrigin::Pbx
+                };
+                let keys = presentity
+                    .sources
+                    .extract_if(.., |name, source| source.event == package::FEATURE_KEYS && !stays(name));
                 is_new |= keys.count() > 0;
             }
             let visibly = is_new && kind.is_some_and(|kind| kind.is_shown_at(level.number()));

@@ -1,4 +1,4 @@
-//! The differences between level 1 and level 2.
+//! The differences between the levels.
 
 use prost::Message as _;
 
@@ -124,5 +124,36 @@ fn the_maker_of_a_token_is_stored_from_level_4_on() {
         );
 
         assert_eq!(shard.catalogue().credential(b"key", 0), Some(stored));
+    }
+}
+
+#[test]
+fn a_write_of_the_call_rules_replaces_the_forwards_of_keys_but_from_level_5_not_that_of_the_pbx() {
+    const OF_PBX: &str = "vedette-ami:alice:as-feature-event";
+    for (level, expected) in [(Level::FOURTH, vec![]), (Level::FIFTH, vec![OF_PBX])] {
+        let mut shard = Shard::default();
+        shard.apply(raise(level.recorded()), at(1), Timestamp(0));
+        for (index, source) in [(2, "forwardImmediate"), (3, OF_PBX)] {
+            let forward = v1::SetSource {
+                presentity: ALICE.into(),
+                source: source.into(),
+                event: presence::package::FEATURE_KEYS.into(),
+                document: "forward".into(),
+                repeat_key: vec![index; 16].into(),
+                ..Default::default()
+            };
+            shard.apply(Kind::SetSource(forward), at(index.into()), Timestamp(0));
+        }
+        assert_eq!(alice(&shard).sources.len(), 2);
+        let rules = v1::SetDocument {
+            presentity: ALICE.into(),
+            name: "call-rules".into(),
+            document: "{}".into(),
+            ..Default::default()
+        };
+
+        shard.apply(Kind::SetDocument(rules), at(4), Timestamp(0));
+
+        assert_eq!(alice(&shard).sources.keys().collect::<Vec<_>>(), expected);
     }
 }
