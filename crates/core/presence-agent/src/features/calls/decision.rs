@@ -205,6 +205,7 @@ impl Question {
     /// Returns the status whose rules apply.
     fn status(&self, cx: &mut Context<'_>) -> Status {
         if self.leaves_do_not_disturb_to_pbx
+            && self.topic == Topic::Call
             && cx.shard.presentity(&self.called).and_then(do_not_disturb_at_pbx).is_some()
         {
             return cx.gate.own_status(&self.called).status_for_calls;
