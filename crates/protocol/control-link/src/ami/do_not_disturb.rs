@@ -31,6 +31,7 @@ enum Step {
 }
 
 const FAMILY: &str = "DND";
+const UNMARKED: &str = "NOT_INUSE";
 
 impl DoNotDisturb {
     /// Handles a complete list.
@@ -72,26 +73,29 @@ impl DoNotDisturb {
         // A choice replaces one do not disturb of the PBX, and not the next that the user sets there.
         let replaces = is_on && std::mem::take(&mut wanted.ends_do_not_disturb);
         let step = self.steps.remove(name);
+        let lamp = device.of(name);
+        let key = key_device(name);
         let next = if wanted.status == Status::DoNotDisturb && extensions.has(name) {
             if is_on || step == Some(Step::Set) { Step::Set } else { Step::Setting }
         } else if replaces || is_set_by_vedette(name, extensions, device) {
             Step::Ending
         } else if step == Some(Step::Ended) {
             Step::Ended
+        } else if extensions.state_of(&key) == LIT {
+            // The PBX has ended do not disturb, and left the mark. The user's next do not disturb would count as Vedette's, and be ended.
+            return vec![set_device(&key, UNMARKED)];
         } else {
             return Vec::new();
         };
         self.steps.insert(name.to_owned(), next);
 
-        let lamp = device.of(name);
-        let key = key_device(name);
         let entry = |action| Action::new(action).with("Family", FAMILY).with("Key", name);
         // The mark on the key is there for as long as the lamp is lit.
         match next {
             Step::Setting => {
                 vec![entry("DBPut").with("Val", "YES"), set_device(&key, LIT), set_device(&lamp, BUSY)]
             }
-            Step::Ending => vec![entry("DBDel"), set_device(&lamp, DARK), set_device(&key, "NOT_INUSE")],
+            Step::Ending => vec![entry("DBDel"), set_device(&lamp, DARK), set_device(&key, UNMARKED)],
             // The later choice takes over what the user has set at the PBX, which would otherwise outlast the end time of that choice.
             Step::Set if replaces && extensions.state_of(&key) != LIT => {
                 vec![set_device(&key, LIT)]

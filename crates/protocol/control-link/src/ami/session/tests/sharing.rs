@@ -69,6 +69,19 @@ fn its_end_at_the_pbx_is_not_overwritten_while_the_wish_follows() {
 }
 
 #[test]
+fn a_mark_that_the_pbx_leaves_on_the_key_does_not_end_the_next_do_not_disturb() {
+    let mut pbx = sharing();
+    pbx.wish(Status::DoNotDisturb, "");
+    pbx.set_device(LAMP, "UNAVAILABLE");
+    pbx.wish(Status::Available, "");
+
+    pbx.set_device(LAMP, "BUSY");
+    pbx.wish(Status::Available, "");
+
+    assert!(pbx.actions("DBDel", "Key").is_empty());
+}
+
+#[test]
 fn a_link_that_may_not_write_names_what_an_earlier_link_has_set() {
     for (key, reason, is_named) in
         [("INUSE", "Lunch", true), ("BUSY", "Do not disturb (Vedette)", true), ("BUSY", "Lunch", false)]
