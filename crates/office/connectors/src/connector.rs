@@ -126,7 +126,9 @@ impl Connector {
             for last in delivery.state().last_states() {
                 match self.send(&Delivery::Send(last)).await {
                     DeliveryResult::Delivered { .. } => {}
-                    outage @ DeliveryResult::Unavailable { .. } => return outage,
+                    later @ (DeliveryResult::Unavailable { .. } | DeliveryResult::Postponed { .. }) => {
+                        return later;
+                    }
                     // The server refuses a mistyped address for ever, which must not hold up the corrected address.
                     refusal => debug!(connector = self.name(), ?refusal, "A former mail address was refused"),
                 }

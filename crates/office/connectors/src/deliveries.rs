@@ -87,6 +87,8 @@ pub enum Delivery {
 pub enum DeliveryResult {
     /// `renew`: the time after which the state must be sent again, because the server forgets it.
     Delivered { renew: Option<Duration> },
+    /// Nothing was sent, so nothing is known about the server. The state is due again after `wait`.
+    Postponed { wait: Duration },
     /// The server will never accept this state.
     Rejected { reason: String },
     /// The server may accept the state later, and those of other presentities at any time.
@@ -307,6 +309,7 @@ impl Deliveries {
         self.note_availability(&result, outages, now);
         let is_repeat = failures.refused_since.is_some();
         self.outcomes.record(&result, is_repeat, now);
+        let is_postponed = matches!(result, DeliveryResult::Postponed { .. });
 
         let repeat_at = match result {
             DeliveryResult::Delivered { renew } => {
@@ -320,6 +323,10 @@ impl Deliveries {
                     return;
                 }
                 None
+            }
+            DeliveryResult::Postponed { wait } => {
+                self.keep_former_emails(&key, &delivery);
+                Some(now + wait)
             }
             DeliveryResult::Rejected { reason } => {
                 self.refusals.record_drop(now);
@@ -339,16 +346,14 @@ impl Deliveries {
             }
             DeliveryResult::Unavailable { reason, .. } => {
                 self.last_failure = Some(reason);
-                for email in &delivery.state().former_emails {
-                    self.former_emails.entry(key.clone()).or_default().insert(email.clone());
-                }
+                self.keep_former_emails(&key, &delivery);
                 // If only this state makes the server fail, the others must not wait for it each time.
                 failures.count += 1;
                 failures.refused_since = None;
                 Some(now + self.rules.pause(failures.count))
             }
         };
-        self.counts.failed += u64::from(repeat_at.is_some());
+        self.counts.failed += u64::from(repeat_at.is_some() && !is_postponed);
         match (next, repeat_at) {
             (Next::Other(newer), _) => {
                 let turn = self.turn(&key, now);
@@ -415,8 +420,16 @@ impl Deliveries {
                 outage.until = outage.until.max(now + *pause);
             }
             (DeliveryResult::Unavailable { .. }, _) => {}
+            (DeliveryResult::Postponed { .. }, Some(outage)) if is_recent => outage.is_probing = false,
             (_, outage) if is_recent => *outage = None,
             _ => {}
+        }
+    }
+
+    /// The last states of these addresses may not have been sent, so the next delivery must have them again.
+    fn keep_former_emails(&mut self, key: &PresentityKey, delivery: &Delivery) {
+        for email in &delivery.state().former_emails {
+            self.former_emails.entry(key.clone()).or_default().insert(email.clone());
         }
     }
 

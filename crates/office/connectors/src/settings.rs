@@ -82,7 +82,7 @@ pub struct WebhookSettings {
     pub previous_secret: Option<ConnectorSecret>,
 }
 
-/// Microsoft Graph. The application has the permissions `Presence.ReadWrite.All` and `User.Read.All`.
+/// Microsoft Graph. The application has the permissions `Presence.ReadWrite.All` and `User.Read.All`, and for `read` also `Presence.Read.All`.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct GraphSettings {

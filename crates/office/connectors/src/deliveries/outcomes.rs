@@ -30,6 +30,7 @@ impl Outcomes {
         let works = self.has_delivered && !self.is_failing;
         match result {
             DeliveryResult::Delivered { .. } => (self.has_delivered, self.is_failing) = (true, false),
+            DeliveryResult::Postponed { .. } => {}
             DeliveryResult::Rejected { reason } if self.has_delivered => self.pass_over(reason, now),
             DeliveryResult::Refused { reason, .. } if works && is_repeat => self.pass_over(reason, now),
             // The time stays, so that a later delivery in another group ends the failure of the connector for good.

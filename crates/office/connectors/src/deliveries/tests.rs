@@ -291,6 +291,21 @@ fn a_result_from_before_an_outage_does_not_end_it() {
 }
 
 #[test]
+fn a_postponed_state_is_due_again_and_ends_no_outage() {
+    let mut deliveries = deliveries(rules(), &[away("a", 1)]);
+    due(&mut deliveries, at(0));
+    finish(&mut deliveries, "a", unavailable(None), at(0));
+    assert_eq!(due(&mut deliveries, at(1)), ["a1"]);
+
+    finish(&mut deliveries, "a", DeliveryResult::Postponed { wait: 4 * SECOND }, at(1));
+
+    let description = deliveries.describe(at(1));
+    assert!(description.paused.is_some() && description.last_delivery.is_none());
+    assert!(due(&mut deliveries, at(4)).is_empty());
+    assert_eq!(due(&mut deliveries, at(5)), ["a1"]);
+}
+
+#[test]
 fn no_state_is_given_up_during_an_outage() {
     let mut deliveries = deliveries(rules(), &[away("alice", 1)]);
     let mut now = at(0);

@@ -3,8 +3,8 @@
 //! Graph combines the sessions of a user by its own precedence: DoNotDisturb, Busy, Available, Away; what the user has chosen
 //! in Teams outweighs all. So a session has the state of this server only, and is removed when it has none.
 //!
-//! The application needs the permissions `Presence.ReadWrite.All` and, to find users by their principal name or mail address,
-//! `User.Read.All`, both as application permissions.
+//! The application needs three application permissions: `Presence.ReadWrite.All` to write, `Presence.Read.All`, which alone is
+//! documented for the poll, and `User.Read.All` to find users by their principal name or mail address.
 //!
 //! With `read` the connector also polls what its users do in Teams.
 //!
@@ -36,6 +36,7 @@ use jiff::Timestamp as Date;
 use login::Login;
 use parking_lot::Mutex;
 use placement::PresentityKey;
+use presence::call::CallPhase;
 use presence::status::Status;
 use presence::time::Timestamp;
 use presences::Presences;
@@ -57,8 +58,7 @@ use crate::{LIMITS, reply};
 const MAX_USERS: usize = 100_000;
 /// A user who was not found is looked up again after this time.
 const UNKNOWN: Duration = Duration::from_secs(600);
-const PERMISSIONS: &str =
-    "the application needs Presence.ReadWrite.All and User.Read.All, with an administrator's consent";
+const PERMISSIONS: &str = "the application needs Presence.ReadWrite.All and User.Read.All, and Presence.Read.All for `read`, with an administrator's consent";
 /// Characters of an error code that a message contains.
 const MAX_CODE: usize = 64;
 /// A presence also has the user's status message and automatic reply, so the limit leaves 6 KiB for each.
@@ -149,8 +149,8 @@ impl Graph {
     ) -> Result<DeliveryResult, DeliveryResult> {
         let state = delivery.state();
         let session = match delivery {
-            Delivery::Send(state) if self.shown.contains(&state.status) => Session::of(state.status),
-            _ => Session::None,
+            Delivery::Send(state) => self.session(state),
+            Delivery::Withdraw(_) => Session::None,
         };
         let unknown = || DeliveryResult::Rejected { reason: "Microsoft Graph has no such user".into() };
         let key = state.key().ok_or_else(unknown)?;
@@ -161,7 +161,7 @@ impl Graph {
         let id = self.object_id(&user, client).await?.ok_or_else(unknown)?;
 
         if let Some(wait) = self.echoes.lock().time_until_write(&id, Pair::of(session), Instant::now()) {
-            return Ok(DeliveryResult::Delivered { renew: Some(wait) });
+            return Ok(DeliveryResult::Postponed { wait });
         }
         if self.reads {
             // A log-in that failed after `begin_write` would leave an echo to wait for, although nothing was sent.
@@ -223,6 +223,17 @@ impl Graph {
             lasting.remove(&id);
         }
         Ok(delivered)
+    }
+
+    fn session(&self, state: &ReportedState) -> Session {
+        let is_talking =
+            state.calls.iter().any(|call| matches!(call.phase, CallPhase::Talking | CallPhase::Held));
+        // The ring of a second call outweighs the first call. Where rings are not shown, Teams would call the user free in mid-call.
+        let status = match state.status {
+            Status::Ringing if is_talking && !self.shown.contains(&Status::Ringing) => Status::OnThePhone,
+            status => status,
+        };
+        if self.shown.contains(&status) { Session::of(status) } else { Session::None }
     }
 
     /// Returns the address and the principal name of a person; `None` if the name needs a mail address that the person lacks.

@@ -296,7 +296,7 @@ fn note_failure(backoff: &mut Backoff, failure: DeliveryResult) -> Scope {
         DeliveryResult::Unavailable { reason, retry_after } => (reason, retry_after, Scope::AllRequests),
         DeliveryResult::Refused { reason, retry_after } => (reason, retry_after, Scope::OneRequest),
         DeliveryResult::Rejected { reason } => (reason, None, Scope::OneRequest),
-        DeliveryResult::Delivered { .. } => return Scope::OneRequest,
+        DeliveryResult::Delivered { .. } | DeliveryResult::Postponed { .. } => return Scope::OneRequest,
     };
     backoff.fail(reason, retry_after, Instant::now());
     scope

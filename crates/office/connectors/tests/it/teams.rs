@@ -5,9 +5,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use connectors::{Connector, GroupPeople, GroupPerson, InheritedReading, ReadingGroup, ReadingHealth, run};
+use connectors::{
+    Connector, GroupPeople, GroupPerson, InheritedReading, ReadingGroup, ReadingHealth, ReportedState, run,
+};
 use futures_util::future::BoxFuture;
 use placement::PresentityKey;
+use presence::call::{CallPhase, LiveCall};
 use presence::status::Status;
 use test_authority::Authority;
 use test_kit::MockGraph;
@@ -67,6 +70,17 @@ async fn a_call_that_rings_at_the_desk_and_is_answered_in_teams_lights_the_lamp(
     leader.rounds(1).await;
 
     assert_eq!(leader.stored(), [("alice".to_owned(), CALL)]);
+}
+
+#[tokio::test]
+async fn the_ring_of_a_second_call_does_not_end_the_first_call_in_teams() {
+    let leader = Leader::start(MockGraph::start(&["alice"]), &["alice"]).await;
+    let call = |phase| LiveCall { direction: None, phase, since: None, other_party: None };
+    let calls = vec![call(CallPhase::Talking), call(CallPhase::Ringing)];
+
+    leader.states.send(ReportedState { calls, ..state("alice", Status::Ringing, 1) }).await.unwrap();
+
+    leader.await_session("alice", Some("InACall")).await;
 }
 
 #[tokio::test]
@@ -228,7 +242,7 @@ async fn more_users_than_fit_into_one_request_are_all_read() {
 struct Leader {
     graph: MockGraph,
     group: Arc<Mutex<GroupState>>,
-    states: mpsc::Sender<connectors::ReportedState>,
+    states: mpsc::Sender<ReportedState>,
     reports: u32,
     health: watch::Receiver<ReadingHealth>,
     has_lease: Arc<AtomicBool>,
@@ -312,6 +326,10 @@ impl Leader {
     async fn report(&mut self, user: &str, status: Status, session: Option<&str>) {
         self.reports += 1;
         self.states.send(state(user, status, self.reports)).await.unwrap();
+        self.await_session(user, session).await;
+    }
+
+    async fn await_session(&self, user: &str, session: Option<&str>) {
         let written = async {
             while self.graph.state().session(user) != session {
                 sleep(Duration::from_millis(5)).await;
