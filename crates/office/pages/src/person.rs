@@ -218,7 +218,7 @@ async fn page(
             .is_some_and(|seen| seen != status && ![Status::Unreachable, Status::Custom].contains(&seen));
     let stored_note = own_note(status, chosen.map_or("", |source| &source.note));
     let is_quiet_at_pbx = is_quiet_at_pbx(&sources.sources) && !chosen.is_some_and(is_quiet);
-    // "Save" sends the status of the form, which would end the PBX's do not disturb unasked. So the user must click a status.
+    // "Save" sends the status of the form, which would end the PBX's do not disturb unasked. So the form has neither, and the user clicks a status.
     let preselected = (!is_quiet_at_pbx).then_some(status);
     let is_typed = typed.has("note");
     let note = if is_typed { typed.get("note").to_owned() } else { stored_note.clone() };
