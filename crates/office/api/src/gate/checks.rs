@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use notation::{BadInput, ListedParty, Party};
 use placement::PresentityKey;
+use presence::compositor::SourceOrigin;
 use presence::status::{MAX_EXPIRES, MAX_NOTE, MAX_SOURCE, is_listed_name, is_source_name};
 use proto::v1;
 
@@ -88,8 +89,10 @@ pub fn lifetime(expires: u64) -> Result<u32, ApiError> {
 }
 
 pub fn check_publication(request: &v1::PublishRequest) -> Result<(), ApiError> {
-    if is_listed_name(&request.source) && !is_source_name(&request.source) {
-        let hint = "names that begin with \"phone \" are those of phones; use one such as portal or calendar";
+    // Such a source would count as the report of the PBX, and the leader would then remove it without a word.
+    let is_of_pbx = SourceOrigin::of_source(&request.source) == SourceOrigin::Pbx;
+    if is_of_pbx || is_listed_name(&request.source) && !is_source_name(&request.source) {
+        let hint = "names that begin with \"phone \", vedette-pbx or vedette-ami are those of phones and PBXs; use one such as portal or calendar";
         return Err(ApiError::bad_request("the name of the source is invalid", hint));
     }
     check_note(&request.note)?;
@@ -160,6 +163,20 @@ mod tests {
         {
             assert_eq!(calling_party(kept.into(), "lab.test"), kept);
         }
+    }
+
+    #[test]
+    fn a_program_cannot_write_a_source_of_a_phone_or_a_pbx() {
+        let is_accepted = |source: &str| {
+            let request =
+                v1::PublishRequest { source: source.into(), status: "away".into(), ..Default::default() };
+            check_publication(&request).is_ok()
+        };
+
+        let accepted =
+            ["crm", "phone 192.0.2.7:5060", "vedette-ami:101:presence", "Vedette-PBX"].map(is_accepted);
+
+        assert_eq!(accepted, [true, false, false, false]);
     }
 
     #[test]
