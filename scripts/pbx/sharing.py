@@ -55,10 +55,12 @@ def one_do_not_disturb() -> None:
             end_at(False)
             expect(f"set at {setter}, ended at {ender}", False)
 
+    cluster.api("PUT", f"/v1/presence/103@{DOMAIN}/sources/portal", {"status": "away", "expires": 600})
     dial(pbx, "78103")
     expect("set at the PBX", True)
     page = logged_in(cluster).open(cluster.url + f"/operator/person?of=103@{DOMAIN}").read().decode()
     check("the page's Save chooses no status", lambda: 'name="status" value=""' in page, seconds=1)
+    check("the page promises no end", lambda: "This status ends" not in page, seconds=1)
     check("the page says who refuses the calls", lambda: "refused by the phone system" in page, seconds=1)
 
     for statuses in (["dnd", "available"] * 4 + ["dnd"], ["available", "dnd"], ["available", "dnd", "available"]):

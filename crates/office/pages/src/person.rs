@@ -222,7 +222,9 @@ async fn page(
     let preselected = (!is_quiet_at_pbx).then_some(status);
     let is_typed = typed.has("note");
     let note = if is_typed { typed.get("note").to_owned() } else { stored_note.clone() };
-    let until = chosen.filter(|source| source.expires > 0 && !source.status.is_empty()).map(|source| {
+    // The PBX's do not disturb outlasts the choice, so the end of that choice would promise calls that do not come.
+    let ending = chosen.filter(|source| source.expires > 0 && !source.status.is_empty() && !is_quiet_at_pbx);
+    let until = ending.map(|source| {
         let left = u64::from(source.expires);
         End {
             left: span(left),

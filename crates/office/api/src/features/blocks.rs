@@ -48,7 +48,8 @@ impl PeopleApi {
         answers.iter().all(|details| details.pbx_ignores_rules).then(|| {
             format!(
                 "the PBX of {} has not asked Vedette about any call since Vedette started, and sends no call of this user through \
-                 Vedette, so the status and the forwards have no effect; set them at the PBX, or have the PBX ask (docs/calls.md)",
+                 Vedette, so the forwards have no effect, and do not disturb only with `shares_dnd`; set them at the PBX, or have the \
+                 PBX ask (docs/calls.md)",
                 user.domain()
             )
         })
