@@ -31,6 +31,8 @@ pub struct MockGraphState {
     pub is_revoked: bool,
     /// Answers all polls: the status, further header lines, and the body.
     pub poll_answer: Option<(u16, &'static str, String)>,
+    /// The number of further changes of sessions that get 503, and have no effect.
+    pub unavailable_writes: usize,
     /// The requests for presences, also refused ones.
     pub polls: usize,
     /// The principal name and the activity of each `setPresence`.
@@ -176,6 +178,10 @@ impl MockGraphState {
                     Some(id) => (200, json!({ "id": id })),
                     None => error(404, "Request_ResourceNotFound"),
                 }
+            }
+            ["v1.0", "users", _, "presence", _] if self.unavailable_writes > 0 => {
+                self.unavailable_writes -= 1;
+                error(503, "ServiceUnavailable")
             }
             ["v1.0", "users", id, "presence", action] => self.change_session(id, action, &request.json()),
             _ => error(400, "BadRequest"),

@@ -195,9 +195,9 @@ impl Graph {
         };
         let path = format!("/users/{id}/presence/{action}");
         let reply = self.send(Method::POST, &path, Some(&body), LIMITS, client).await?;
-        if reply.status.is_client_error()
-            && let Some(pair) = Pair::of(session)
-        {
+        // After any other error of the server the session may have been set.
+        let is_refused = reply.status.is_client_error() || reply.status == StatusCode::SERVICE_UNAVAILABLE;
+        if is_refused && let Some(pair) = Pair::of(session) {
             self.echoes.lock().cancel_write(&id, pair, Instant::now());
         }
         match (reply.status, session) {

@@ -168,7 +168,7 @@ impl Rounds<'_> {
                     if let DeliveryResult::Rejected { .. } = failure {
                         // Microsoft does not document the answer to the id of a deleted user. If such an id fails the whole request,
                         // the next lookups remove it.
-                        self.take_presences(&users, &Presences::new()).await;
+                        users.iter().for_each(|(user, _)| self.readings.doubt_id(user));
                     }
                     if note_failure(&mut self.polls, failure) == Scope::AllRequests {
                         return false;

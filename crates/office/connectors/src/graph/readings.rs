@@ -176,6 +176,13 @@ impl Readings {
         }
     }
 
+    /// Makes the next lookup of a user come sooner. The status stays, as after any failed poll.
+    pub fn doubt_id(&mut self, key: &PresentityKey) {
+        if let Some(user) = self.users.get_mut(key) {
+            user.is_unknown = true;
+        }
+    }
+
     /// Notes that Graph has no presence of a user.
     pub fn set_unknown(&mut self, key: &PresentityKey) {
         if let Some(user) = self.users.get_mut(key) {

@@ -97,6 +97,23 @@ async fn a_short_call_at_the_desk_hides_no_later_call_in_teams() {
 }
 
 #[tokio::test]
+async fn a_call_at_the_desk_during_an_outage_hides_no_later_call_in_teams() {
+    let mut leader = Leader::start(MockGraph::start(&["alice"]), &["alice"]).await;
+    leader.graph.state().unavailable_writes = usize::MAX;
+    leader.report("alice", Status::OnThePhone, None).await;
+    while leader.graph.state().unavailable_writes == usize::MAX {
+        leader.rounds(1).await;
+    }
+    leader.report("alice", Status::Unreachable, None).await;
+    leader.rounds(3).await;
+
+    leader.graph.state().set_activity("alice", "InACall");
+    leader.rounds(1).await;
+
+    assert_eq!(leader.stored(), [("alice".to_owned(), CALL)]);
+}
+
+#[tokio::test]
 async fn a_change_in_teams_repeats_no_write() {
     let mut leader = Leader::start(MockGraph::start(&["alice"]), &["alice"]).await;
     leader.report("alice", Status::Available, Some("Available")).await;
@@ -175,14 +192,16 @@ async fn a_removed_user_loses_the_source_and_is_found_under_a_new_id() {
 }
 
 #[tokio::test]
-async fn an_answer_that_is_no_list_or_too_long_fails_and_changes_nothing() {
+async fn an_error_or_an_answer_that_is_no_list_or_too_long_fails_and_changes_nothing() {
     let mut leader = Leader::in_a_call().await;
 
-    for (body, reason) in
-        [("<html>".to_owned(), "no list of presences"), (" ".repeat(5 << 20), "longer than")]
-    {
-        leader.graph.state().poll_answer = Some((200, "", body));
-        leader.rounds(2).await;
+    for (status, body, reason, rounds) in [
+        (200, "<html>".to_owned(), "no list of presences", 2),
+        (200, " ".repeat(5 << 20), "longer than", 2),
+        (400, String::new(), "400", 6),
+    ] {
+        leader.graph.state().poll_answer = Some((status, "", body));
+        leader.rounds(rounds).await;
 
         assert!(leader.failure().contains(reason), "{}", leader.failure());
         assert_eq!(leader.stored(), []);
