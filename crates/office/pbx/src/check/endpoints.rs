@@ -42,7 +42,7 @@ impl PbxAnswers {
         match &self.endpoints {
             None if self.kind(pbx) == Some(PbxKind::Asterisk) => {
                 return vec![missing(format!(
-                    "without AMI the check cannot name the extensions whose transport or media address must change, and {unlimited}"
+                    "until AMI works, the check cannot name the extensions whose transport or media address must change, and {unlimited}"
                 ))];
             }
             None => {

@@ -34,7 +34,7 @@ enabled = yes
 secret = PASSWORD
 deny = 0.0.0.0/0
 permit = NETWORK_OF_THE_MANAGERS
-read = call
+read = {read}
 write = {write}";
 
 const FREESWITCH_PROFILE: &str = r#"<param name="auth-calls" value="true"/>
@@ -149,13 +149,42 @@ pub fn lines_to_paste(pbx: &CheckedPbx, kind: PbxKind, findings: &[CheckFinding]
 /// Grants only the rights that the entry uses.
 fn ami_user(settings: &PbxSettings) -> String {
     let ami = settings.ami.as_ref();
-    let mut write = vec!["reporting"];
-    if ami.is_some_and(|ami| ami.lamps.is_some()) {
-        write.push("call");
-    }
-    if settings.starts_calls() {
-        write.push("originate");
-    }
+    let shares_dnd = ami.is_some_and(|ami| ami.shares_dnd);
+    let queues = ami.and_then(|ami| ami.queues.as_ref());
+    let read = if queues.is_some() { "call,agent" } else { "call" };
+    let rights = [
+        ("reporting", true),
+        ("call", shares_dnd || ami.is_some_and(|ami| ami.lamps.is_some())),
+        ("originate", settings.starts_calls()),
+        ("system", shares_dnd),
+        ("agent", queues.is_some_and(|queues| queues.dnd_pauses)),
+    ];
+    let write: Vec<_> = rights.into_iter().filter(|(_, is_used)| *is_used).map(|(right, _)| right).collect();
     let user = ami.map_or("vedette", |ami| &ami.user);
-    ASTERISK_AMI.replace("{write}", &write.join(",")).replace("{user}", user)
+    ASTERISK_AMI.replace("{read}", read).replace("{write}", &write.join(",")).replace("{user}", user)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_user_of_ami_has_the_rights_of_each_feature_of_the_entry() {
+        for (mut ami, rights) in [
+            (json!({}), "read = call\nwrite = reporting"),
+            (json!({ "shares_dnd": true }), "read = call\nwrite = reporting,call,system"),
+            (json!({ "queues": {} }), "read = call,agent\nwrite = reporting"),
+            (json!({ "queues": { "dnd_pauses": true } }), "read = call,agent\nwrite = reporting,agent"),
+        ] {
+            ami["server"] = "192.0.2.20".into();
+            ami["user"] = "vedette".into();
+            let settings = serde_json::from_value(json!({ "domain": "lab.test", "ami": ami })).unwrap();
+
+            let lines = ami_user(&settings);
+
+            assert!(lines.ends_with(rights), "{lines}");
+        }
+    }
 }

@@ -616,7 +616,7 @@ pub(crate) fn login(account: &ClientAccount, challenge: &AmiMessage) -> Action {
 /// Returns a warning if the answer to `ListCommands` lacks an action that the settings need.
 fn missing_rights(settings: &AmiSessionSettings, commands: &AmiMessage) -> Option<String> {
     let needs = [
-        (settings.lamps.is_some() || settings.shares_dnd, "Setvar", "`call` (for lamps)"),
+        (settings.lamps.is_some() || settings.shares_dnd, "Setvar", "`call` (for lamps and keys)"),
         (settings.calls.is_some(), "Originate", "`originate` (for calls)"),
         (settings.shares_dnd, "DBPut", "`system` (for do not disturb)"),
         (settings.pauses_agents(), "QueuePause", "`agent` (for pauses)"),
