@@ -148,6 +148,10 @@ impl RouteDescription {
             _ => return,
         };
         let description = self.operation["description"].as_str().unwrap_or_default();
+        // A route that needs another token than its operation says so itself.
+        if description.contains("Needs ") {
+            return;
+        }
         self.operation["description"] = format!("{description} {who}").trim_start().into();
     }
 

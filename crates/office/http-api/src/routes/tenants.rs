@@ -40,7 +40,7 @@ routes! {
 
     /// Remove a tenant
     ///
-    /// Only the operator may. 409: the tenant has people, and `erase` is missing.
+    /// 409: the tenant has people, and `erase` is missing. Needs the operator's token.
     REMOVE_TENANT: Delete "/v1/tenants/{name}", query TenantRemovalQuery {
         performs(op::SetTenant::INFO);
         segment("name", TENANT_NAME);
