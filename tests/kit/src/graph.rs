@@ -31,6 +31,8 @@ pub struct MockGraphState {
     pub is_revoked: bool,
     /// Answers all polls: the status, further header lines, and the body.
     pub poll_answer: Option<(u16, &'static str, String)>,
+    /// A poll that includes this user gets 503.
+    pub unavailable_user: Option<String>,
     /// The number of further changes of sessions that get 503, and have no effect.
     pub unavailable_writes: usize,
     /// The requests for presences, also refused ones.
@@ -170,6 +172,9 @@ impl MockGraphState {
                 self.polls += 1;
                 if let Some(answer) = &self.poll_answer {
                     return answer.clone();
+                }
+                if self.unavailable_user.as_ref().is_some_and(|name| request.body.contains(&self.ids[name])) {
+                    return (503, "", String::new());
                 }
                 self.presences(&request.json())
             }

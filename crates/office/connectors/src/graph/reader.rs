@@ -158,6 +158,7 @@ impl Rounds<'_> {
         };
         let mut answers = stream::iter(batches).map(ask).buffer_unordered(*connections);
         let mut answered = 0;
+        let mut outages = 0;
         while let Some((answer, users)) = answers.next().await {
             match answer {
                 Ok(presences) => {
@@ -170,7 +171,13 @@ impl Rounds<'_> {
                         // the next lookups remove it.
                         users.iter().for_each(|(user, _)| self.readings.doubt_id(user));
                     }
+                    let is_throttled =
+                        matches!(failure, DeliveryResult::Unavailable { retry_after: Some(_), .. });
+                    // A single 503 or time-out may concern only its request. Ending the round would drop the other answers.
                     if note_failure(&mut self.polls, failure) == Scope::AllRequests {
+                        outages += 1;
+                    }
+                    if is_throttled || outages > *connections {
                         return false;
                     }
                 }

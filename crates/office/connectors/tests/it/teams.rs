@@ -239,7 +239,7 @@ async fn nothing_is_polled_without_the_lease() {
 }
 
 #[tokio::test]
-async fn more_users_than_fit_into_one_request_are_all_read() {
+async fn more_users_than_fit_into_one_request_are_all_read_and_a_failing_request_delays_no_other() {
     let names: Vec<_> = (0..700).map(|number| number.to_string()).collect();
     let names: Vec<_> = names.iter().map(String::as_str).collect();
     let graph = MockGraph::start(&names);
@@ -255,6 +255,15 @@ async fn more_users_than_fit_into_one_request_are_all_read() {
 
     assert_eq!(leader.stored().len(), names.len());
     assert!(!leader.health.borrow().is_failing);
+
+    // In the order of their names "0" is in the first request, and "99" in the second.
+    leader.graph.state().unavailable_user = Some("0".into());
+    for (activity, status) in [("Available", None), ("InACall", CALL)].repeat(3) {
+        leader.graph.state().set_activity("99", activity);
+        leader.rounds(1).await;
+
+        assert_eq!(leader.stored(), [("99".to_owned(), status)]);
+    }
 }
 
 /// The writer and the reader of one connector.
