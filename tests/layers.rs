@@ -21,7 +21,7 @@ const ROLES: [&str; 3] = ["crates/dispatcher", "crates/subscription-manager", "c
 /// Crates that depend on no other crates of the workspace than these.
 const MAY_IMPORT_ONLY: [(&str, &[&str]); 4] = [
     // It replicates commands, and knows nothing of presence.
-    ("cluster", &["placement", "proto", "rpc", "runtime", "tls"]),
+    ("cluster", &["limits", "placement", "proto", "rpc", "runtime", "tls"]),
     // A dispatcher has no shared state.
     ("crates/core/proxy", &["limits", "mutants", "placement", "presence", "sip"]),
     (

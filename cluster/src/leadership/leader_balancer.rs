@@ -9,13 +9,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use limits::GrowingPause;
 use placement::{GroupId, NodeId};
 use tokio::time::Instant;
 
 use crate::leadership::transfer_order::preferred_leader;
-
-/// Failures in a row after which the pause stays the same.
-const FAILURES: u32 = 6;
 
 /// Call `next_transfer` for every group at regular intervals, and `transferred` after each transfer.
 #[derive(Debug)]
@@ -70,8 +68,9 @@ impl LeaderBalancer {
 
     /// Records the result of a transfer.
     pub fn transferred(&mut self, succeeded: bool, now: Instant) {
-        self.failures = if succeeded { 0 } else { FAILURES.min(self.failures + 1) };
-        self.not_before = Some(now + self.settle / 2 * 2_u32.pow(self.failures));
+        self.failures = if succeeded { 0 } else { self.failures.saturating_add(1) };
+        let pauses = GrowingPause::new(self.settle / 2, 32 * self.settle);
+        self.not_before = Some(now + pauses.nth(self.failures));
     }
 }
 

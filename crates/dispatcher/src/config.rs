@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use dns::{Dns, DnsSettings, SystemDns};
 use ipnet::IpNet;
+use limits::GrowingPause;
 use proxy::local_addresses::ListenerProtocol;
 use proxy::upstream::locate::{Destination, Search};
 use proxy::upstream::servers::ServerList;
@@ -155,8 +156,8 @@ pub struct SocketTimings {
     pub ping: Duration,
     /// A manager's connection is reopened after this time without an answer to a ping.
     pub link_timeout: Duration,
-    /// Shortest and longest pause between attempts to connect; it doubles each time.
-    pub reconnect: (Duration, Duration),
+    /// The pauses between attempts to connect.
+    pub reconnect: GrowingPause,
     /// A phone's connection is closed after this time without any data.
     pub idle: Duration,
     /// Time for the handshakes (TLS, WebSocket) of a new connection; then it is closed.
@@ -297,7 +298,7 @@ impl Default for SocketTimings {
         SocketTimings {
             ping: Duration::from_millis(250),
             link_timeout: Duration::from_secs(5),
-            reconnect: (Duration::from_millis(50), Duration::from_secs(2)),
+            reconnect: GrowingPause::new(Duration::from_millis(50), Duration::from_secs(2)),
             idle: Duration::from_secs(3600),
             handshake: Duration::from_secs(5),
             retransmission: Some(Duration::from_secs(1)),

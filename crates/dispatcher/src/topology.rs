@@ -8,6 +8,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
+use limits::GrowingPause;
 use metrics::{counter, gauge};
 use placement::{ClusterId, host_port};
 use proto::v1::{DirectoryState, FollowRequest};
@@ -46,8 +47,8 @@ pub struct TopologyTimings {
     /// If another cluster answers at every address for this time, it has replaced this one. An operator can correct a wrong address
     /// within this time.
     pub successor: Duration,
-    /// Shortest and longest pause before the next manager is asked; it doubles while none answers.
-    pub retry: (Duration, Duration),
+    /// The pauses before the next manager is asked, while no manager answers.
+    pub retry: GrowingPause,
 }
 
 #[derive(Debug, PartialEq, thiserror::Error)]
@@ -75,7 +76,7 @@ pub fn follow_cluster(
     let (list, listed) = watch::channel(Vec::new());
     let cluster = Arc::new(Cluster::default());
     let locator = Locator::new(listed, found.clone(), cluster.clone());
-    let wait = timings.retry.0;
+    let wait = timings.retry.first;
     let watcher = TopologyWatcher {
         configured: addresses.to_vec(),
         known: KnownTopology::default(),
@@ -127,7 +128,7 @@ impl Default for TopologyTimings {
             answer: Duration::from_secs(2),
             idle_timeout: Duration::from_secs(30),
             successor: Duration::from_secs(30),
-            retry: (Duration::from_millis(100), Duration::from_secs(1)),
+            retry: GrowingPause::new(Duration::from_millis(100), Duration::from_secs(1)),
         }
     }
 }
@@ -143,7 +144,7 @@ impl TopologyWatcher {
             }
             self.look_for_successor();
             sleep(self.wait).await;
-            self.wait = (self.wait * 2).min(self.timings.retry.1);
+            self.wait = self.timings.retry.after(self.wait);
         }
     }
 
@@ -226,7 +227,7 @@ impl TopologyWatcher {
             }
             refused.to_string()
         })?;
-        self.wait = self.timings.retry.0;
+        self.wait = self.timings.retry.first;
         if state.cluster == 0 {
             self.foreign_clusters.silent(address);
         } else {

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
+use limits::GrowingPause;
 use placement::PresentityKey;
 use proto::v1::{
     AuthoriseRequest, AuthoriseResponse, Decision, InvalidateAccountsRequest, InvalidatedAccounts,
@@ -36,10 +37,9 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 /// The shortest timeout for a new connection. The timeout is fixed at the start, so it needs room for a reload that raises
 /// `auth.deadline_ms`. A request still waits only for its own deadline.
 const MIN_CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// The pause before the stream is opened again; it doubles from the first to the last. A block that was made during an outage of billing
-/// acts only once the stream is open, so the last pause is short.
-const FIRST_WAIT: Duration = Duration::from_millis(250);
-const MAX_WAIT: Duration = Duration::from_secs(2);
+/// The pauses before the stream is opened again. A block that was made during an outage of billing acts only once the stream is open,
+/// so the longest pause is short.
+const REOPEN: GrowingPause = GrowingPause::new(Duration::from_millis(250), Duration::from_secs(2));
 /// The pause before a billing system that does not support the stream is asked again.
 const UNSUPPORTED_WAIT: Duration = Duration::from_secs(60);
 /// Servers in Go, Java, C++ and Python close a connection with GOAWAY "too many pings" if an idle client pings more
@@ -211,7 +211,7 @@ impl Billing {
     }
 
     async fn follow_changes(&self, changes: mpsc::Sender<AccountChange>) {
-        let mut wait = FIRST_WAIT;
+        let mut wait = REOPEN.first;
         let mut gap: Option<Gap> = None;
         while !changes.is_closed() {
             match Gap::during(&mut gap, &changes, self.open()).await {
@@ -225,7 +225,7 @@ impl Billing {
                     {
                         return;
                     }
-                    wait = FIRST_WAIT;
+                    wait = REOPEN.first;
                     self.is_followed.store(true, Ordering::Relaxed);
                     let lost = tokio::select! {
                         lost = forward(stream, first, &changes) => lost,
@@ -244,7 +244,7 @@ impl Billing {
                     continue;
                 }
                 Err(NoStream::Failed(reason)) => {
-                    if wait == FIRST_WAIT {
+                    if wait == REOPEN.first {
                         warn!(
                             reason,
                             "The stream of changed accounts from billing cannot be opened; it is tried again"
@@ -254,7 +254,7 @@ impl Billing {
                 }
             }
             Gap::during(&mut gap, &changes, sleep(wait)).await;
-            wait = (wait * 2).min(MAX_WAIT);
+            wait = REOPEN.after(wait);
         }
     }
 }

@@ -12,6 +12,7 @@ use client::Client;
 pub use client::{DnsSettings, SystemDns};
 use fallback::Fallback;
 use futures_util::{StreamExt, stream};
+use limits::GrowingPause;
 use proxy::upstream::locate::{Destination, DnsQuestion, Search};
 use proxy::upstream::servers::ServerList;
 use sip::Transport;
@@ -37,8 +38,8 @@ pub const PLAIN_TRANSPORTS: &[Transport] = &[Transport::Udp, Transport::Tcp];
 /// The time between two searches is the shortest TTL of the records, within these limits.
 const MIN_PAUSE: Duration = Duration::from_secs(5);
 const MAX_PAUSE: Duration = Duration::from_secs(300);
-/// The pause after the first search that fails or finds no server. It doubles up to [`MIN_PAUSE`].
-const FIRST_RETRY: Duration = Duration::from_secs(1);
+/// The pauses after searches that fail or find no server.
+const RETRIES: GrowingPause = GrowingPause::new(Duration::from_secs(1), MIN_PAUSE);
 /// Queries for SRV records must fail for this many time-outs of a name server before the default port is used.
 const SRV_PATIENCE: u32 = 8;
 
@@ -61,7 +62,7 @@ impl Dns {
     ) {
         let mut search = Search::new(destination, transports);
         let mut known = None;
-        let mut retry = FIRST_RETRY;
+        let mut retry = RETRIES.first;
         let mut fallback = Fallback::default();
         let patience = self.0.as_ref().map_or(Duration::ZERO, |client| client.timeout() * SRV_PATIENCE);
         loop {
@@ -89,10 +90,10 @@ impl Dns {
             if let Some(valid_until) = valid_until.filter(|_| is_usable) {
                 let ttl = valid_until.saturating_duration_since(Instant::now());
                 tokio::time::sleep(ttl.clamp(MIN_PAUSE, MAX_PAUSE)).await;
-                retry = FIRST_RETRY;
+                retry = RETRIES.first;
             } else {
                 tokio::time::sleep(retry).await;
-                retry = MIN_PAUSE.min(retry * 2);
+                retry = RETRIES.after(retry);
             }
             search.restart();
         }

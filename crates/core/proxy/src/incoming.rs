@@ -13,6 +13,7 @@ use std::time::Duration;
 use diversion::CallHistory;
 use placement::PresentityKey;
 use sip::control::{Answer, CallDecision, DiversionReason};
+use sip::transaction::{RETRANSMISSIONS, T1, T2};
 use sip::{Instant, Message, Method, Name, NameAddr};
 
 use crate::branch::Key;
@@ -26,9 +27,6 @@ const DECISION_TIMEOUT: Duration = Duration::from_millis(100);
 /// How long a phone may ring, and how long repeats of an answered request arrive (Timer B).
 const LONGEST: Duration = Duration::from_secs(600);
 const REPEATS: Duration = Duration::from_secs(32);
-/// The first pause before a message is sent again, and the longest (Timers E and G).
-const FIRST_PAUSE: Duration = Duration::from_millis(500);
-const LONGEST_PAUSE: Duration = Duration::from_secs(4);
 
 pub struct Incoming {
     max_entries: usize,
@@ -128,7 +126,7 @@ impl Incoming {
             (Phase::Asked, _) | (Phase::Answered(_), Method::Ack) => vec![Step::Wait],
             // The phone needs the ACK too.
             (Phase::Diverted { answer, .. }, Method::Ack) => {
-                let (answer, pause) = (answer.clone(), LONGEST_PAUSE);
+                let (answer, pause) = (answer.clone(), T2);
                 self.set(key, Phase::Diverted { answer, pause }, now + REPEATS);
                 vec![Step::Deliver(request)]
             }
@@ -193,7 +191,7 @@ impl Incoming {
         };
         let request = entry.request.clone();
         match answer {
-            Some(answer) => Some(self.divert(request, answer, FIRST_PAUSE, now)),
+            Some(answer) => Some(self.divert(request, answer, T1, now)),
             None => {
                 self.set(key, Phase::Delivered { if_busy: None, if_unanswered: None }, now + REPEATS);
                 None
@@ -210,7 +208,7 @@ impl Incoming {
             self.set(key, Phase::Delivered { if_busy: None, if_unanswered: None }, now + REPEATS);
             return None;
         };
-        Some(self.divert(request, elsewhere(&target, DiversionReason::Unavailable), FIRST_PAUSE, now))
+        Some(self.divert(request, elsewhere(&target, DiversionReason::Unavailable), T1, now))
     }
 
     pub fn poll_timeout(&self) -> Option<Instant> {
@@ -231,24 +229,19 @@ impl Incoming {
                     steps.push(Step::Deliver(request));
                 }
                 Phase::Delivered { if_unanswered: Some(target), .. } => {
-                    self.set(key, Phase::Stopped { target, pause: FIRST_PAUSE }, now + FIRST_PAUSE);
+                    self.set(key, Phase::Stopped { target, pause: T1 }, now + T1);
                     steps.push(Step::Cancel(request));
                 }
-                Phase::Stopped { target, pause } if pause < LONGEST_PAUSE => {
-                    let pause = pause * 2;
+                Phase::Stopped { target, pause } if pause < T2 => {
+                    let pause = RETRANSMISSIONS.after(pause);
                     self.set(key, Phase::Stopped { target, pause }, now + pause);
                     steps.push(Step::Cancel(request));
                 }
                 Phase::Stopped { target, .. } => {
-                    steps.push(self.divert(
-                        request,
-                        elsewhere(&target, DiversionReason::NoAnswer),
-                        FIRST_PAUSE,
-                        now,
-                    ));
+                    steps.push(self.divert(request, elsewhere(&target, DiversionReason::NoAnswer), T1, now));
                 }
-                Phase::Diverted { answer, pause } if pause < LONGEST_PAUSE => {
-                    steps.push(self.divert(request, answer, pause * 2, now));
+                Phase::Diverted { answer, pause } if pause < T2 => {
+                    steps.push(self.divert(request, answer, RETRANSMISSIONS.after(pause), now));
                 }
                 _ => {
                     self.timers.remove(&(at, key));
@@ -266,7 +259,7 @@ impl Incoming {
 
     fn divert(&mut self, request: Request, answer: Answer, pause: Duration, now: Instant) -> Step {
         // The last one waits for repeats of the phone.
-        let due = if pause < LONGEST_PAUSE { now + pause } else { now + REPEATS };
+        let due = if pause < T2 { now + pause } else { now + REPEATS };
         self.set(request.key, Phase::Diverted { answer: answer.clone(), pause }, due);
         Step::Answer(request, answer)
     }

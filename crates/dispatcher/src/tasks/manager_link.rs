@@ -78,8 +78,8 @@ async fn keep(link: &Arc<Link>, receiver: &Arc<Receiver>) {
 
 /// Connects to one address again and again, with growing pauses.
 async fn keep_at(link: &Arc<Link>, address: SocketAddr, receiver: &Arc<Receiver>) {
-    let (shortest, longest) = receiver.config.timings.reconnect;
-    let mut wait = shortest;
+    let pauses = receiver.config.timings.reconnect;
+    let mut wait = pauses.first;
     loop {
         match timeout(CONNECT, connect(link, address, receiver)).await {
             Ok(Ok(stream)) => {
@@ -89,7 +89,7 @@ async fn keep_at(link: &Arc<Link>, address: SocketAddr, receiver: &Arc<Receiver>
                 // A manager that accepts the connection but never answers may reject this dispatcher's certificate, so the
                 // pause keeps growing.
                 if receiver.proxy.lock().last_answer(link.id).is_some() {
-                    wait = shortest;
+                    wait = pauses.first;
                 }
                 disconnected(link, receiver);
                 debug!(manager = link.name, %address, reason = link.failure(), "The connection to a manager ended");
@@ -98,8 +98,8 @@ async fn keep_at(link: &Arc<Link>, address: SocketAddr, receiver: &Arc<Receiver>
             Err(_) => not_reached(link, "no connection within 1 s", receiver),
         }
         tokio::select! {
-            () = sleep(wait) => wait = (wait * 2).min(longest),
-            () = link.seen.notified() => wait = shortest,
+            () = sleep(wait) => wait = pauses.after(wait),
+            () = link.seen.notified() => wait = pauses.first,
         }
     }
 }

@@ -177,7 +177,7 @@ async fn a_manager_that_opens_a_connection_is_connected_to_at_once() {
     let hour = Duration::from_secs(3600);
     let manager = FakeManager::start().await;
     let mut config = config(&[&manager]);
-    config.timings.reconnect = (hour, hour);
+    config.timings.reconnect = limits::GrowingPause::new(hour, hour);
     let mut server = Running::serving(config).await;
     let address = manager.address;
     manager.kill().await;

@@ -313,7 +313,7 @@ fn follow(
 
 fn hasty() -> TopologyTimings {
     TopologyTimings {
-        retry: (Duration::from_millis(1), Duration::from_millis(10)),
+        retry: limits::GrowingPause::new(Duration::from_millis(1), Duration::from_millis(10)),
         ..TopologyTimings::default()
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp as Date;
+use limits::GrowingPause;
 use tokio::sync::watch;
 use tracing::debug;
 
@@ -16,8 +17,7 @@ use crate::settings::{BadSettings, ConnectorSettings, ConnectorTarget, Flaw};
 use crate::webhook::Webhook;
 use crate::{LIMITS, reply};
 
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
-const MAX_PAUSE: Duration = Duration::from_secs(300);
+const PAUSES: GrowingPause = GrowingPause::new(Duration::from_secs(1), Duration::from_secs(300));
 /// The time for which a refused state is repeated.
 const GIVE_UP: Duration = Duration::from_secs(86_400);
 const MAX_CONNECTIONS: usize = 64;
@@ -199,8 +199,7 @@ fn rules(settings: &ConnectorSettings, service: &Service) -> Result<DeliveryRule
         },
         connections: settings.connections,
         presentities: settings.presentities,
-        first_pause: FIRST_PAUSE,
-        max_pause: MAX_PAUSE,
+        pauses: PAUSES,
         give_up: GIVE_UP,
     })
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
+use limits::GrowingPause;
 pub use outcomes::Outcomes;
 use placement::PresentityKey;
 use refusals::Refusals;
@@ -61,9 +62,8 @@ pub struct DeliveryRules {
     pub connections: usize,
     /// Presentities whose newest state is not delivered, and as many whose delivered state is renewed.
     pub presentities: usize,
-    /// The pause after the first failure. It doubles with each further one.
-    pub first_pause: Duration,
-    pub max_pause: Duration,
+    /// The pauses after failures in a row.
+    pub pauses: GrowingPause,
     /// A state that the server refuses for longer is dropped. The time of outages does not count.
     pub give_up: Duration,
 }
@@ -339,7 +339,7 @@ impl Deliveries {
                 self.last_failure = Some(reason);
                 failures.count += 1;
                 let since = *failures.refused_since.get_or_insert(now);
-                let at = now + self.rules.pause(failures.count).max(retry_after.unwrap_or_default());
+                let at = now + self.rules.pauses.nth(failures.count - 1).max(retry_after.unwrap_or_default());
                 let is_repeated = now - since < self.rules.give_up;
                 self.counts.rejected += u64::from(!is_repeated);
                 is_repeated.then_some(at)
@@ -350,7 +350,7 @@ impl Deliveries {
                 // If only this state makes the server fail, the others must not wait for it each time.
                 failures.count += 1;
                 failures.refused_since = None;
-                Some(now + self.rules.pause(failures.count))
+                Some(now + self.rules.pauses.nth(failures.count - 1))
             }
         };
         self.counts.failed += u64::from(repeat_at.is_some() && !is_postponed);
@@ -411,8 +411,8 @@ impl Deliveries {
             (DeliveryResult::Unavailable { retry_after, .. }, outage) if is_recent => {
                 let failures = outage.as_ref().map_or(0, |outage| outage.failures) + 1;
                 // A pause of the server's choice may be shorter, but not zero.
-                let pause = retry_after.map(|pause| pause.max(self.rules.first_pause));
-                let pause = pause.unwrap_or_else(|| self.rules.pause(failures));
+                let pause = retry_after.map(|pause| pause.max(self.rules.pauses.first));
+                let pause = pause.unwrap_or_else(|| self.rules.pauses.nth(failures - 1));
                 *outage = Some(Outage { until: now + pause, failures, is_probing: false });
                 self.outages += 1;
             }
@@ -456,14 +456,6 @@ impl Deliveries {
         self.renewals.insert(turn.clone());
         let failures = Failures::default();
         self.presentities.insert(key, Presentity { delivery, phase: Phase::Delivered(turn), failures });
-    }
-}
-
-impl DeliveryRules {
-    /// `failures`: from 1.
-    fn pause(&self, failures: u32) -> Duration {
-        let factor = 2_u32.saturating_pow(failures.saturating_sub(1));
-        self.first_pause.saturating_mul(factor).min(self.max_pause)
     }
 }
 

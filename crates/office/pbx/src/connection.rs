@@ -10,6 +10,7 @@ use control_link::{
     ActionId, AmiListing, CallKind, CallRefusal, ControlSession, ListedExtensions, Loss, PbxHosts,
     SessionOutput, Wish,
 };
+use limits::GrowingPause;
 use metrics::counter;
 use placement::{GroupId, PresentityKey};
 use presence::package;
@@ -131,8 +132,8 @@ const LISTING_TIME: Duration = Duration::from_secs(120);
 const TRIAL_TIME: Duration = Duration::from_millis(2_500);
 const RIGHTS_CHECK: Duration = Duration::from_secs(30);
 const LEASE_CHECK: Duration = Duration::from_millis(50);
-/// The pause after a failure doubles up to this one.
-const MAX_PAUSE: Duration = Duration::from_secs(4);
+/// The pauses after failures other than a wrong password.
+const RECONNECT: GrowingPause = GrowingPause::new(Duration::from_secs(1), Duration::from_secs(4));
 /// The seconds after a wrong password. PBXs often ban an address after five failed logins in ten minutes.
 const AFTER_WRONG_ACCOUNT: [u64; 3] = [60, 180, 300];
 
@@ -399,7 +400,7 @@ impl<T: Send> Task<T> {
             return Duration::from_secs(AFTER_WRONG_ACCOUNT[self.wrong_accounts - 1]);
         }
         self.failures = self.failures.saturating_add(1);
-        Duration::from_millis(500).saturating_mul(2u32.saturating_pow(self.failures)).min(MAX_PAUSE)
+        RECONNECT.nth(self.failures - 1)
     }
 
     fn now(&self) -> Instant {

@@ -16,7 +16,7 @@ use anyhow::Context;
 use futures_util::StreamExt;
 use futures_util::future::{join, join_all};
 use futures_util::stream::FuturesUnordered;
-use limits::DomainShares;
+use limits::{DomainShares, GrowingPause};
 use metrics::{counter, gauge};
 use parking_lot::Mutex;
 use placement::PresentityKey;
@@ -106,8 +106,7 @@ const MAX_NAMED_ACCOUNTS: usize = 10_000;
 /// How often the names of the adapters are resolved.
 const LOOK_UP_EVERY: Duration = Duration::from_secs(5);
 /// Pauses before a broken stream is opened again.
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
-const LAST_PAUSE: Duration = Duration::from_secs(5);
+const REOPEN: GrowingPause = GrowingPause::new(Duration::from_millis(100), Duration::from_secs(5));
 /// Pause before a stream is requested again from an adapter that does not support it; it may have been replaced.
 const UNSUPPORTED_PAUSE: Duration = Duration::from_secs(60);
 /// A stream that is open again within this time has missed few changes, so existing subscriptions are checked over
@@ -269,17 +268,17 @@ impl AuthLink {
     async fn follow_one(self, adapter: Arc<Adapter>, demux: Demux) {
         // The first message names the accounts that changed while no manager ran. Without a driver those names would be lost.
         demux.wait_for_driver().await;
-        let mut pause = FIRST_PAUSE;
+        let mut pause = REOPEN.first;
         loop {
             let (ended, was_open) = self.read_stream(&adapter, &demux).await;
             if was_open {
-                pause = FIRST_PAUSE;
+                pause = REOPEN.first;
             }
             let wait = match ended {
                 Some(status) if status.code() == Code::Unimplemented => UNSUPPORTED_PAUSE,
                 ended => {
                     // Logged once per interruption, not at each attempt.
-                    if pause == FIRST_PAUSE && self.streams.lock().open == 0 {
+                    if pause == REOPEN.first && self.streams.lock().open == 0 {
                         warn!(
                             ?ended,
                             "No auth-adapter reports changed accounts; cached answers stay valid for their cache time"
@@ -289,7 +288,7 @@ impl AuthLink {
                 }
             };
             tokio::time::sleep(wait).await;
-            pause = (pause * 2).min(LAST_PAUSE);
+            pause = REOPEN.after(pause);
         }
     }
 

@@ -1,9 +1,10 @@
-//! The cache of limited size that every role uses for what peers can make it remember, the division of a limit among domains, and the
-//! release of memory after a burst.
+//! The cache of limited size that every role uses for what peers can make it remember, the growing pause between attempts, the division
+//! of a limit among domains, and the release of memory after a burst.
 
 use std::borrow::Borrow;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeBounds;
+use std::time::Duration;
 
 /// A map that keeps the entries that were written or used last.
 ///
@@ -119,6 +120,31 @@ impl<K: Ord, V> Cache<K, V> {
     }
 }
 
+/// The pauses between attempts (exponential back-off): each is twice as long as the previous one, up to a limit.
+///
+/// The caller stores the number of its attempts or its last pause, because only the caller knows which event starts the series again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct GrowingPause {
+    pub first: Duration,
+    pub longest: Duration,
+}
+
+impl GrowingPause {
+    pub const fn new(first: Duration, longest: Duration) -> GrowingPause {
+        GrowingPause { first, longest }
+    }
+
+    /// Returns the pause that has `earlier` pauses before it in the series.
+    pub fn nth(self, earlier: u32) -> Duration {
+        self.first.saturating_mul(2_u32.saturating_pow(earlier)).min(self.longest)
+    }
+
+    /// Returns the pause that follows `previous`.
+    pub fn after(self, previous: Duration) -> Duration {
+        previous.saturating_mul(2).min(self.longest)
+    }
+}
+
 /// Counts the places that each domain has in a queue, so that no domain fills the queue for the others.
 ///
 /// A domain may have three times as many places as are free. So a single domain gets three quarters of the limit, and a domain with few
@@ -172,6 +198,16 @@ pub fn release_unused<T>(queue: &mut VecDeque<T>) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_pause_doubles_up_to_its_limit_and_stays_there() {
+        let pauses = GrowingPause::new(Duration::from_secs(3), Duration::from_secs(20));
+
+        let by_number = [0, 1, 2, 3, 32, u32::MAX].map(|earlier| pauses.nth(earlier));
+
+        assert_eq!(by_number.map(|pause| pause.as_secs()), [3, 6, 12, 20, 20, 20]);
+        assert!(by_number.is_sorted_by(|previous, next| pauses.after(*previous) == *next));
+    }
 
     #[test]
     fn a_domain_with_its_share_leaves_room_for_others() {

@@ -4,14 +4,13 @@ use std::error::Error;
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
+use limits::GrowingPause;
 use prost::Message;
 use tonic::{Code, Status};
 
 const MAX_ATTEMPTS: u32 = 3;
-/// The longest pause after the first attempt. It doubles with each further one.
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
-/// The longest pause that a collector can request. New spans are lost meanwhile if the queue is full.
-const MAX_PAUSE: Duration = Duration::from_secs(60);
+/// The limit also holds for a pause that a collector requests, because new spans are lost meanwhile if the queue is full.
+const PAUSES: GrowingPause = GrowingPause::new(Duration::from_secs(1), Duration::from_secs(60));
 
 /// `google.rpc.Status`
 #[derive(Message)]
@@ -62,8 +61,8 @@ pub fn pause(status: &Status, attempt: u32) -> Option<Duration> {
     (is_transient && attempt < MAX_ATTEMPTS).then(|| {
         // From a half to the whole, so that the processes of a cluster do not repeat at the same time.
         let percent = 50 + (RandomState::new().hash_one(attempt) % 51) as u32;
-        let own = FIRST_PAUSE * 2_u32.pow(attempt - 1) * percent / 100;
-        own.max(requested.unwrap_or_default()).min(MAX_PAUSE)
+        let own = PAUSES.nth(attempt - 1) * percent / 100;
+        own.max(requested.unwrap_or_default()).min(PAUSES.longest)
     })
 }
 

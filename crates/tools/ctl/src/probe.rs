@@ -16,6 +16,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use sip::control::Unvouched;
 use sip::digest::{self, Algorithm, Credentials};
+use sip::transaction::{RETRANSMISSIONS, T1};
 use sip::{Frame, Message, MessageLimits, Name, RequestWriter, ResponseWriter, StreamFramer, Uri};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket, lookup_host};
@@ -26,8 +27,6 @@ use crate::secret;
 
 /// The longest time for the whole round trip.
 const TIME_LIMIT: Duration = Duration::from_secs(5);
-/// The time to the first retransmission of a datagram (RFC 3261 section 17.1.2.2).
-const T1: Duration = Duration::from_millis(500);
 /// The size of the receive buffer in bytes, that of the largest datagram.
 const LARGEST: usize = 65_535;
 /// With this header a REGISTER asks how calls reach its user. The 200 has the answer in the same header. A SUBSCRIBE with the
@@ -432,7 +431,7 @@ impl Phone {
                     }
                 }
                 Err(_) if self.is_udp() => {
-                    pause *= 2;
+                    pause = RETRANSMISSIONS.after(pause);
                     self.send(&request).await?;
                 }
                 Err(_) => {}

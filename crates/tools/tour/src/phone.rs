@@ -10,6 +10,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
+use limits::GrowingPause;
 use rsip::headers::auth::{Algorithm, AuthQop};
 use rsip::headers::{ToTypedHeader, UntypedHeader};
 use rsip::message::HeadersExt;
@@ -22,9 +23,8 @@ pub use self::publisher::{Published, Publisher};
 pub use self::watcher::{Key, Lamp, Watcher};
 use crate::settings::{address, password};
 
-/// The first and the longest interval of retransmissions, and the time-out of a transaction (RFC 3261 section 17.1.2.2).
-const T1: Duration = Duration::from_millis(500);
-const T2: Duration = Duration::from_secs(4);
+/// The intervals of retransmissions, and the time-out of a transaction (RFC 3261 section 17.1.2.2).
+const TIMER_E: GrowingPause = GrowingPause::new(Duration::from_millis(500), Duration::from_secs(4));
 const TIMER_F: Duration = Duration::from_secs(32);
 const MAX_DATAGRAM_BYTES: usize = 65_535;
 /// Of subscriptions and publications, in seconds.
@@ -104,14 +104,14 @@ impl UserAgent {
         self.cseq += 1;
         let request = self.write(draft, credentials)?;
         let deadline = Instant::now() + TIMER_F;
-        let mut interval = T1;
+        let mut interval = TIMER_E.first;
         let mut next_send = Instant::now();
         while Instant::now() < deadline {
             tokio::select! {
                 () = sleep_until(next_send) => {
                     self.socket.send_to(request.as_bytes(), self.dispatcher).await?;
                     next_send += interval;
-                    interval = T2.min(2 * interval);
+                    interval = TIMER_E.after(interval);
                 }
                 received = self.receive(answer) => {
                     // A phone has one transaction at a time, so the CSeq tells its response from late responses to earlier requests.

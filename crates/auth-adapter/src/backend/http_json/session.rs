@@ -18,6 +18,7 @@ use http_client::{HeaderMap, Method, Uri};
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
+use limits::GrowingPause;
 use parking_lot::Mutex;
 use placement::PresentityKey;
 use serde::Deserialize;
@@ -55,8 +56,7 @@ pub struct Login {
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause between two logins. It doubles while they fail or return tokens that are refused, because systems lock
 /// users after too many logins.
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
-const MAX_PAUSE: Duration = Duration::from_secs(60);
+const BETWEEN_LOGINS: GrowingPause = GrowingPause::new(Duration::from_secs(1), Duration::from_secs(60));
 /// A token with a shorter lifetime is used until it is refused: its expiry is probably in another time zone.
 const MIN_LIFETIME: Duration = Duration::from_secs(60);
 /// The time for which an account that caused a login does not cause another one, unless the new token worked for it.
@@ -186,7 +186,7 @@ impl Session {
 
     /// Logs in whenever it is necessary. Never returns.
     pub async fn keep(&self, client: &JsonClient) {
-        let mut pause = FIRST_PAUSE;
+        let mut pause = BETWEEN_LOGINS.first;
         let mut failed = None;
         loop {
             let began = Instant::now();
@@ -203,7 +203,7 @@ impl Session {
                     token.wait_for_end(life).await;
                     // A token that worked for any account resets the pause.
                     if timeout_at(began + pause, is_set(&token.has_worked)).await.is_ok() {
-                        pause = FIRST_PAUSE;
+                        pause = BETWEEN_LOGINS.first;
                         sleep_until(began + pause).await;
                         continue;
                     }
@@ -227,7 +227,7 @@ impl Session {
                     sleep_until(began + pause).await;
                 }
             }
-            pause = (pause * 2).min(MAX_PAUSE);
+            pause = BETWEEN_LOGINS.after(pause);
         }
     }
 

@@ -9,6 +9,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
+use limits::GrowingPause;
 use placement::PresentityKey;
 use presence::position::Position;
 use presence::time::Timestamp;
@@ -69,9 +70,8 @@ struct Sent {
 
 /// The time in which the previous leader removes the messages that phones have just accepted.
 const HANDOVER: Duration = Duration::from_secs(1);
-/// Longer than a client transaction.
-const FIRST_PAUSE: Duration = Duration::from_secs(40);
-const MAX_PAUSE: Duration = Duration::from_secs(3_600);
+/// The pauses between attempts. The first is longer than a client transaction, so that two attempts do not overlap.
+const PAUSES: GrowingPause = GrowingPause::new(Duration::from_secs(40), Duration::from_secs(3_600));
 /// The most users whose messages are sent in one step.
 const MAX_USERS_PER_STEP: usize = 64;
 
@@ -103,7 +103,7 @@ impl Mailboxes {
             }
             cx.shard
                 .users_with_messages()
-                .for_each(|user| self.schedule(user, cx.now.monotonic, FIRST_PAUSE, true));
+                .for_each(|user| self.schedule(user, cx.now.monotonic, PAUSES.first, true));
         }
         for (user, message) in std::mem::take(&mut self.unremoved) {
             self.accepted.remove(&message);
@@ -144,7 +144,7 @@ impl Mailboxes {
     /// A new phone may take messages that the others refused.
     pub fn handle_new_phone(&mut self, cx: &mut Context<'_>, user: &PresentityKey) {
         if next_message(cx, user, Position::default()).is_some() {
-            self.schedule(user, cx.now.monotonic, FIRST_PAUSE, false);
+            self.schedule(user, cx.now.monotonic, PAUSES.first, false);
             cx.outbox.tick_now();
         }
     }
@@ -156,7 +156,7 @@ impl Mailboxes {
         let is_sending =
             next_message(cx, user, answered).is_some_and(|(next, ..)| self.unanswered.contains_key(&next));
         if !is_sending && next_message(cx, user, before(cx.shard.position())).is_some() {
-            self.schedule(user, cx.now.monotonic, FIRST_PAUSE, true);
+            self.schedule(user, cx.now.monotonic, PAUSES.first, true);
             cx.outbox.tick_now();
         }
     }
@@ -220,7 +220,7 @@ impl Mailboxes {
         let mailbox = self.mailboxes.get(user).copied().unwrap_or_default();
         let now = cx.now.monotonic;
         let answered = if mailbox.goes_on { mailbox.answered } else { Position::default() };
-        self.schedule(user, now + mailbox.pause, (mailbox.pause * 2).min(MAX_PAUSE), false);
+        self.schedule(user, now + mailbox.pause, PAUSES.after(mailbox.pause), false);
         self.mailboxes.get_mut(user).into_iter().for_each(|mailbox| mailbox.answered = answered);
 
         let Some((position, _, message)) = next_message(cx, user, answered) else {
@@ -246,7 +246,7 @@ impl Mailboxes {
             self.go_on_after(cx, user, position);
         } else if decision::refuses_now(cx, user, sender) {
             // The status may change at any time.
-            self.schedule(user, now + FIRST_PAUSE, FIRST_PAUSE, false);
+            self.schedule(user, now + PAUSES.first, PAUSES.first, false);
         } else {
             self.send(cx, user, &message, Some(position));
         }
@@ -308,7 +308,7 @@ impl Mailboxes {
     fn go_on_after(&mut self, cx: &mut Context<'_>, user: &PresentityKey, message: Position) {
         if let Some(mailbox) = self.mailboxes.get_mut(user).filter(|mailbox| mailbox.answered < message) {
             mailbox.answered = message;
-            let pause = (mailbox.pause / 2).max(FIRST_PAUSE);
+            let pause = (mailbox.pause / 2).max(PAUSES.first);
             self.schedule(user, cx.now.monotonic, pause, true);
             cx.outbox.tick_now();
         }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use document_kinds::DocumentKind;
+use limits::GrowingPause;
 use placement::PresentityKey;
 use presence::package;
 use presence::position::Position;
@@ -58,9 +59,8 @@ struct Sent {
     next_hop: SocketAddr,
 }
 
-/// The pause after a failure. It doubles up to about an hour.
-const FIRST_PAUSE: Duration = Duration::from_secs(15);
-const MAX_DOUBLINGS: u32 = 8;
+/// The pauses before a failed NOTIFY is repeated.
+const RETRIES: GrowingPause = GrowingPause::new(Duration::from_secs(15), Duration::from_secs(3_840));
 /// The pause while no client transaction is free.
 const WITHOUT_ROOM: Duration = Duration::from_secs(2);
 
@@ -197,7 +197,7 @@ impl VoicemailLamps {
         cx.outbox.count(MetricEvent::NotifyDone(Disposition::of(status, false)));
         if let Some(lamp) = self.users.get_mut(&user).and_then(|owner| owner.phones.get_mut(&phone)) {
             let has_failed = matches!(status, 408 | 430 | 480 | 500 | 503);
-            let pause = FIRST_PAUSE * (1 << lamp.failures.min(MAX_DOUBLINGS));
+            let pause = RETRIES.nth(lamp.failures);
             (lamp.is_in_flight, lamp.retry_at) = (false, has_failed.then_some(cx.now.monotonic + pause));
             lamp.failures = if has_failed { lamp.failures.saturating_add(1) } else { 0 };
         }

@@ -14,7 +14,7 @@ use presence::position::Position;
 use proto::v1;
 use sip::Instant;
 
-use crate::notifier::flows::{ClosedFlows, FlowId, Repeats, Windows, back_off};
+use crate::notifier::flows::{ClosedFlows, FlowId, RETRIES, Repeats, Windows};
 use crate::notifier::send_queue::SendQueue;
 use crate::shard::{Subscription, SubscriptionId};
 use crate::values::next_hop::NextHop;
@@ -595,7 +595,7 @@ impl Deliveries {
         let shortest = if failures.count == 1 && pause.is_some() {
             Duration::ZERO
         } else {
-            back_off(failures.count - 1)
+            RETRIES.nth(failures.count - 1)
         };
         let at = now + pause.unwrap_or_default().clamp(shortest, Self::MAX_PAUSE);
         if let Some(earlier) = failures.retry_at.replace(at) {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use limits::GrowingPause;
 use sip::header::subscription_state::Substate;
 use sip::remote::{CONNECTION, SubscriberTag};
 use sip::{Instant, Message, Name};
@@ -237,7 +238,7 @@ impl<K: Clone + Ord> Subscriber<K> {
         if active_since.is_some_and(|since| since + CHECK <= now) {
             wanted.failures = 0;
         }
-        let pause = pause.saturating_mul(2u32.saturating_pow(wanted.failures)).min(MAX_PAUSE);
+        let pause = GrowingPause::new(pause, MAX_PAUSE).nth(wanted.failures);
         // The last state is not shown during a long pause.
         let event = event.or((pause >= CHECK).then_some(RemoteEvent::Lost)).map(|event| (key.clone(), event));
         link.health.active -= usize::from(active_since.is_some());

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use limits::GrowingPause;
 use sip::{Instant, Message};
 
 use crate::branch::{self, Key};
@@ -129,7 +130,7 @@ impl PendingRequest {
     /// Ends a round. The wait before the next one doubles from round to round.
     pub fn end_round(&mut self, response_timeout: Duration) -> Duration {
         self.at = None;
-        let wait = response_timeout * (1 << self.rounds.min(4));
+        let wait = GrowingPause::new(response_timeout, 16 * response_timeout).nth(self.rounds);
         self.rounds += 1;
         wait
     }

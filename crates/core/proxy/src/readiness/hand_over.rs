@@ -6,6 +6,7 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
+use limits::GrowingPause;
 use sip::Instant;
 
 /// The rounds of one loss of the managers.
@@ -33,8 +34,7 @@ pub struct AcceptedConnection {
 
 /// Each step reads all calls, so steps must not follow each timer of the proxy.
 const MIN_STEP: Duration = Duration::from_millis(200);
-const FIRST_PAUSE: Duration = Duration::from_secs(10);
-const MAX_PAUSE: Duration = Duration::from_secs(320);
+const BETWEEN_ROUNDS: GrowingPause = GrowingPause::new(Duration::from_secs(10), Duration::from_secs(320));
 
 /// Returns the first part of a drain, in which no connection is closed. Load balancers need that time to detect that the dispatcher is
 /// not ready, or they would send the phones back.
@@ -47,7 +47,7 @@ impl HandOver {
         HandOver {
             round_time: drain - balancer_notice(drain),
             next_round: now + balancer_notice(drain),
-            pause: FIRST_PAUSE,
+            pause: BETWEEN_ROUNDS.first,
             round_end: now,
             last_step: now,
             waiting: Vec::new(),
@@ -79,7 +79,7 @@ impl HandOver {
         let mut due = self.waiting.split_off(staying as usize);
         if self.waiting.is_empty() {
             self.next_round = now + self.pause;
-            self.pause = MAX_PAUSE.min(2 * self.pause);
+            self.pause = BETWEEN_ROUNDS.after(self.pause);
         }
         due.append(&mut self.in_calls);
         due

@@ -16,6 +16,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use sip::Instant;
+use sip::transaction::{RETRANSMISSIONS, T1};
 
 use super::servers::Targets;
 use super::shares::{Cost, NoRoom, Shares};
@@ -106,9 +107,6 @@ enum State<R> {
     Refused,
 }
 
-/// T1 and T2 of RFC 3261 17.1.2.2.
-const FIRST_PAUSE: Duration = Duration::from_millis(500);
-const LONGEST_PAUSE: Duration = Duration::from_secs(4);
 /// Faster retransmissions are not forwarded; a correct sender waits at least T1, which is 500 ms.
 const BETWEEN_REPEATS: Duration = Duration::from_millis(200);
 /// Failed servers remembered at most; a [`super::servers::ServerList`] has fewer.
@@ -163,7 +161,7 @@ impl<R: Clone> Failover<R> {
         }
         self.shares.take(cost)?;
         let ends_at = now + self.timings.give_up;
-        let state = State::Tried { request, cost, silent_at: now, ends_at, pause: FIRST_PAUSE };
+        let state = State::Tried { request, cost, silent_at: now, ends_at, pause: T1 };
         self.timers.insert((now, key));
         self.entries.insert(key, Entry { targets, at: 0, reached: 0, state, due: now });
         self.attempt(key, 0, now);
@@ -341,7 +339,7 @@ impl<R: Clone> Failover<R> {
         entry.reached = entry.reached.max(at);
         if let State::Tried { silent_at, pause, .. } = &mut entry.state {
             *silent_at = now + server_timeout;
-            *pause = FIRST_PAUSE;
+            *pause = T1;
         }
         self.repeat(key, now);
     }
@@ -352,7 +350,7 @@ impl<R: Clone> Failover<R> {
         let NextHop { target, attempt } = entry.next_hop();
         let is_last = entry.at + 1 >= entry.targets.len();
         let State::Tried { request, silent_at, ends_at, pause, .. } = &mut entry.state else { return };
-        if !target.transport.reliable() || *pause == FIRST_PAUSE {
+        if !target.transport.reliable() || *pause == T1 {
             let request = request.clone();
             self.outputs.push_back(FailoverOutput::Send { key, target, attempt, request });
         }
@@ -360,7 +358,7 @@ impl<R: Clone> Failover<R> {
         if !is_last {
             due = due.min(*silent_at);
         }
-        *pause = (*pause * 2).min(LONGEST_PAUSE);
+        *pause = RETRANSMISSIONS.after(*pause);
         self.timers.remove(&(entry.due, key));
         entry.due = due;
         self.timers.insert((due, key));

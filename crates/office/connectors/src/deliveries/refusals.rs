@@ -45,11 +45,11 @@ impl Refusals {
 
     /// Returns the earliest time during the back-off for a state that was not refused yet.
     pub fn next_attempt(&self, rules: &DeliveryRules) -> Instant {
-        self.last + rules.first_pause
+        self.last + rules.pauses.first
     }
 
     /// Returns the earliest time during the back-off for a state that was refused.
     pub fn next_repeat(&self, rules: &DeliveryRules) -> Instant {
-        self.last + rules.pause(self.repeats.saturating_add(1))
+        self.last + rules.pauses.nth(self.repeats)
     }
 }

@@ -11,8 +11,7 @@ fn rules() -> DeliveryRules {
         own_states: OwnStates::Ignore,
         connections: 2,
         presentities: 3,
-        first_pause: SECOND,
-        max_pause: 60 * SECOND,
+        pauses: GrowingPause::new(SECOND, 60 * SECOND),
         give_up: 3600 * SECOND,
     }
 }

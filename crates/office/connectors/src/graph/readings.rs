@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use limits::GrowingPause;
 use placement::{PresentityKey, Slot};
 use presence::status::Status;
 use tokio::time::Instant;
@@ -26,8 +27,8 @@ const MARGIN: Duration = Duration::from_secs(120);
 const ID_LIFETIME: Duration = Duration::from_secs(86_400);
 /// The pause before the third and each further attempt to store a source.
 const STORE_PAUSE: Duration = Duration::from_secs(30);
-/// The longest pause after a failure, unless Graph names one.
-const MAX_PAUSE: Duration = Duration::from_secs(60);
+/// The pauses after failed rounds, unless Graph names a pause.
+const PAUSES: GrowingPause = GrowingPause::new(Duration::from_secs(2), Duration::from_secs(60));
 
 /// The state of a reader, without I/O.
 ///
@@ -278,8 +279,8 @@ impl Backoff {
         if self.allows(now) {
             self.failures = self.failures.saturating_add(1);
         }
-        let doubled = Duration::from_secs(2_u64.saturating_pow(self.failures)).min(MAX_PAUSE);
-        self.until = self.until.max(Some(now + retry_after.unwrap_or(doubled)));
+        let pause = retry_after.unwrap_or(PAUSES.nth(self.failures - 1));
+        self.until = self.until.max(Some(now + pause));
         self.reason = Some(reason);
     }
 }

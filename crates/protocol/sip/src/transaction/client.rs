@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::{NotStarted, T1, T2, TRANSACTION_LIFETIME};
+use super::{NotStarted, RETRANSMISSIONS, T1, T2, TRANSACTION_LIFETIME};
 use crate::message::Message;
 use crate::time::Instant;
 
@@ -104,7 +104,7 @@ impl<T> ClientTransactions<T> {
         self.started += 1;
         let timer = Timer { at: now + if reliable { SLOW } else { T1 }, number: self.started };
         self.timers.insert(timer, branch);
-        let pause = (!reliable).then_some(T1 * 2);
+        let pause = (!reliable).then(|| RETRANSMISSIONS.after(T1));
         place.insert(Transaction { request, tag, is_slow: false, pause, timer, gives_up_at });
         Ok(())
     }
@@ -220,7 +220,7 @@ impl<T> ClientTransactions<T> {
         }
         transaction.timer.at = transaction.gives_up_at;
         if let Some(pause) = transaction.pause {
-            transaction.pause = Some((pause * 2).min(T2));
+            transaction.pause = Some(RETRANSMISSIONS.after(pause));
             transaction.timer.at = (now + pause).min(transaction.gives_up_at);
             self.outputs.push_back(Due::Retransmit(branch.clone()));
         }

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use limits::GrowingPause;
 use parking_lot::Mutex;
 use prost::Message as _;
 use proto::v1::{AuthoriseRequest, AuthoriseResponse, NumberedAuthoriseRequest, NumberedAuthoriseResponse};
@@ -24,8 +25,7 @@ const MAX_QUEUED: usize = 16_384;
 /// Half of the adapter's limit. A request above that limit would end the stream for all requests.
 const MAX_REQUEST_BYTES: usize = 8 * 1024;
 /// The pauses before a stream is opened again. The first is short, because without a stream no request can wait for its turn.
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
-const LAST_PAUSE: Duration = Duration::from_secs(2);
+const REOPEN: GrowingPause = GrowingPause::new(Duration::from_millis(100), Duration::from_secs(2));
 /// The same for a server without such streams; it may be replaced.
 const UNSUPPORTED_PAUSE: Duration = Duration::from_secs(60);
 
@@ -62,7 +62,7 @@ struct CloseGuard<'a>(&'a RequestStream);
 impl RequestStream {
     /// Opens the stream, and opens it again after each end. Never returns.
     pub async fn keep_open(&self, channel: &GrpcChannel) {
-        let mut pause = FIRST_PAUSE;
+        let mut pause = REOPEN.first;
         loop {
             let began = Instant::now();
             let ended = tokio::select! {
@@ -72,11 +72,11 @@ impl RequestStream {
             };
             debug!(?ended, "No stream for authorisation requests is open; each request is a call");
             let is_unsupported = ended.is_err_and(|status| status.code() == Code::Unimplemented);
-            if began.elapsed() > LAST_PAUSE {
-                pause = FIRST_PAUSE;
+            if began.elapsed() > REOPEN.longest {
+                pause = REOPEN.first;
             }
             tokio::time::sleep(if is_unsupported { UNSUPPORTED_PAUSE } else { pause }).await;
-            pause = (pause * 2).min(LAST_PAUSE);
+            pause = REOPEN.after(pause);
         }
     }
 

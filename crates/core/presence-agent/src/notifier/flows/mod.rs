@@ -14,6 +14,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::ops::{Bound, RangeInclusive};
 use std::time::Duration;
 
+use limits::GrowingPause;
 use sip::control::FlowSign;
 use sip::{FlowToken, Instant, Transport};
 
@@ -69,11 +70,8 @@ pub(super) struct Repeats {
 const LOST_FOR: Duration = Duration::from_secs(300);
 /// The most lost phones of one dispatcher in the status. The verdict needs no more.
 const MAX_LOST: usize = 1_000;
-
-/// Returns the pause after this many retries: 1 s, doubled up to 32 s.
-pub(super) fn back_off(retries: u32) -> Duration {
-    Duration::from_secs(1 << retries.min(5))
-}
+/// The pauses before a failed NOTIFY is repeated.
+pub(super) const RETRIES: GrowingPause = GrowingPause::new(Duration::from_secs(1), Duration::from_secs(32));
 
 impl FlowId {
     pub const ALL: RangeInclusive<FlowId> = FlowId::FIRST..=FlowId::LAST;
@@ -205,7 +203,7 @@ impl ClosedFlows {
                 self.flows.remove(&flow);
                 continue;
             }
-            closed.retry_at = now + back_off(closed.retries);
+            closed.retry_at = now + RETRIES.nth(closed.retries);
             self.retries.insert((closed.retry_at, flow));
         }
         due
@@ -239,7 +237,7 @@ impl ClosedFlows {
 
     fn close(&mut self, flow: FlowId, now: Instant) -> &mut Closed {
         self.flows.entry(flow).or_insert_with(|| {
-            let retry_at = now + back_off(0);
+            let retry_at = now + RETRIES.first;
             self.retries.insert((retry_at, flow));
             Closed {
                 since: now,

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use limits::GrowingPause;
 use placement::PresentityKey;
 use prost::Message as _;
 use proto::v1;
@@ -58,8 +59,8 @@ type Turn = (bool, u64);
 
 /// Open questions about entries in one group, so that billing has room for the requests of phones.
 const MAX_OPEN: usize = 32;
-/// The pause after billing did not answer. It doubles five times.
-const FIRST_PAUSE: Duration = Duration::from_millis(500);
+/// The pauses after billing did not answer.
+const PAUSES: GrowingPause = GrowingPause::new(Duration::from_millis(500), Duration::from_secs(16));
 /// The decisions in one command, in bytes.
 const MAX_COMMAND_BYTES: usize = 32 * 1024;
 
@@ -274,7 +275,7 @@ impl Progress {
         if self.retry_at.is_some() {
             return None;
         }
-        self.retry_at = Some(now + FIRST_PAUSE * (1 << self.pauses.min(5)));
+        self.retry_at = Some(now + PAUSES.nth(self.pauses));
         self.pauses += 1;
         self.retry_at
     }
