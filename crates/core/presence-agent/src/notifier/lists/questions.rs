@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use placement::{GroupId, PresentityKey, Slot};
+use presence::time::Lifetime;
 use proto::v1;
 use proto::v1::command::Kind;
 use sip::Instant;
@@ -21,8 +22,10 @@ use crate::shard::{SubscriptionId, WatcherStatus};
 /// Limits the size of an answer, which has a document for each watch.
 const MAX_WATCHES: usize = 256;
 const RETRY_AFTER_FAILURE: Duration = Duration::from_secs(2);
-/// How long the question of another group waits for the lease or for a read.
+/// How long the question of another group waits for a read or for the catalogue.
 const QUESTION_TIMEOUT: Duration = Duration::from_secs(30);
+/// A replica without a lease answers at once if its last entry is at most this old. So it overlooks no older rule.
+const MAX_ENTRY_AGE: Lifetime = Lifetime(2);
 
 #[derive(Debug, Default)]
 pub(super) struct Questions {
@@ -92,10 +95,14 @@ impl Questions {
         }
     }
 
-    /// Without the lease this replica may lack changes that the watcher has seen, or rules that refuse the watcher.
+    /// Answers at once, or after a read if this replica may lack changes that the watcher has seen, or rules that refuse the watcher.
+    ///
+    /// No question waits for the lease. A slow manager can be held down in this group and keep its lists in another group, and these
+    /// lists would be frozen for the whole hold-down.
     fn handle_question(&mut self, cx: &mut Context<'_>, number: CallNumber, question: WatchQuestion) {
-        let read = if question.needs_read { self.next_read() } else { self.first_read };
-        if read <= self.reads && cx.now.has_lease() {
+        let is_recent = cx.now.has_lease() || cx.now.log <= cx.shard.stamp() + MAX_ENTRY_AGE;
+        let read = if question.needs_read || !is_recent { self.next_read() } else { self.first_read };
+        if read <= self.reads && !cx.lacks_catalogue() {
             return answer(cx, number, question);
         }
         self.unanswered.push(Unanswered {
@@ -109,7 +116,8 @@ impl Questions {
 
     fn answer_due(&mut self, cx: &mut Context<'_>) {
         let now = cx.now;
-        for due in self.unanswered.extract_if(.., |waiting| waiting.read <= self.reads && now.has_lease()) {
+        let has_catalogue = !cx.lacks_catalogue();
+        for due in self.unanswered.extract_if(.., |waiting| waiting.read <= self.reads && has_catalogue) {
             answer(cx, due.number, due.question);
         }
         for overdue in self.unanswered.extract_if(.., |waiting| waiting.deadline <= now.monotonic) {
@@ -119,7 +127,7 @@ impl Questions {
     }
 
     fn propose_read(&mut self, cx: &mut Context<'_>) {
-        if !self.unanswered.is_empty() && !self.is_reading && cx.now.has_lease() {
+        if !self.unanswered.is_empty() && !self.is_reading && !cx.lacks_catalogue() {
             self.is_reading = true;
             cx.outbox.propose(Waiting::ListRead, Kind::Read(v1::Read {}));
         }
@@ -217,6 +225,7 @@ fn answer(cx: &mut Context<'_>, number: CallNumber, question: WatchQuestion) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::agent::driver::Input;
     use crate::agent::testing::{Manager, config, now};
     use crate::config::AgentConfig;
     use crate::exchange::{FromRouter, ToRouter, WatchState};
@@ -268,6 +277,28 @@ mod tests {
             replica.receive(FromRouter::Call(number, RoutedCall::Watches(question.clone())));
 
             assert!(matches!(replica.routed.pop(), Some(ToRouter::Answer(_, Ok(_)))));
+            assert_eq!(replica.agent.applied() - before, reads);
+        }
+    }
+
+    #[test]
+    fn a_replica_without_a_lease_answers_at_once_after_a_recent_entry_and_otherwise_after_a_read() {
+        let Some(ToRouter::Call(_, number, RoutedCall::Watches(mut question))) = owner_of_list().routed.pop()
+        else {
+            panic!("no question")
+        };
+        question.needs_read = false;
+        for (age, reads) in [(MAX_ENTRY_AGE, 0), (Lifetime(MAX_ENTRY_AGE.0 + 1), 1)] {
+            let mut replica = Manager::start(config(false), None);
+            let before = replica.agent.applied();
+            let log = replica.with_context(|cx| cx.shard.stamp()) + age;
+            let held_down = Now { log, lease: Instant(0), ..now() };
+
+            let call = FromRouter::Call(number, RoutedCall::Watches(question.clone()));
+            replica.agent.handle(Input::Router(call), held_down);
+            replica.perform_at(held_down);
+
+            assert!(matches!(replica.routed.pop(), Some(ToRouter::Answer(_, Ok(_)))), "after {age:?}");
             assert_eq!(replica.agent.applied() - before, reads);
         }
     }
