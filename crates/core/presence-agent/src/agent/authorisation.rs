@@ -10,6 +10,8 @@ use crate::context::pending::{AfterAdmission, AuthorisationPurpose, RecheckStep}
 use crate::context::{AgentOutput, TraceStep};
 use crate::features::addresses;
 use crate::operations::{boards, log_in, reads, writes};
+use crate::requests::intent::Intent;
+use crate::requests::responses::Refusal;
 use crate::values::{Now, Ticket};
 
 impl Agent {
@@ -114,6 +116,19 @@ impl Agent {
             self.grants.revoke(cx, &PresentityKey::restored(&question.subject.account));
         }
         match purpose {
+            // The group may have recorded a newer catalogue while billing was asked. These replies wait for no lease, so they would
+            // show the newest state by outdated rights: a view, or whether the user is online. The sender tries the next manager.
+            AuthorisationPurpose::Admit { ticket, then: AfterAdmission::Show, .. }
+            | AuthorisationPurpose::Explain { ticket, .. }
+                if cx.lacks_catalogue() =>
+            {
+                cx.outbox.reply(ticket, ApiReply::Unavailable(Cause::NotServing));
+            }
+            AuthorisationPurpose::Request { client, intent: Intent::Call(_) | Intent::Message(_) }
+                if cx.lacks_catalogue() =>
+            {
+                self.responder.refuse(cx, client, &Refusal::Unavailable);
+            }
             AuthorisationPurpose::Request { client, intent } => {
                 cx.outbox.trace_step(client.id.key, TraceStep::Authorised);
                 server!(self).apply_authorisation(cx, client, intent, question, authorisation);
@@ -142,14 +157,6 @@ impl Agent {
             }
             AuthorisationPurpose::Resolve { ticket, address } => {
                 reads::answer_resolve(cx, ticket, &address, authorisation)
-            }
-            // The group may have recorded a newer catalogue while billing was asked. The reply would show the newest state by
-            // outdated rights.
-            AuthorisationPurpose::Admit { ticket, then: AfterAdmission::Show, .. }
-            | AuthorisationPurpose::Explain { ticket, .. }
-                if cx.lacks_catalogue() =>
-            {
-                cx.outbox.reply(ticket, ApiReply::Unavailable(Cause::NotServing));
             }
             AuthorisationPurpose::Admit { ticket, reader, then } => {
                 boards::answer_admit(cx, ticket, &reader, then, question, authorisation)

@@ -11,7 +11,7 @@ use proto::v1::catalogue_change::Kind::SetPerson;
 
 use super::testing::{HOME, ONE, TWO, TwoManagers, USERS, parse};
 use crate::agent::driver::Input;
-use crate::agent::testing::now;
+use crate::agent::testing::{Manager, config, now};
 use crate::api::{
     ApiReply, ApiRequest, ApiTicket, BoardReader, Cause, ChangeCatalogue, SetDocument, SetSource,
     SourceState, Write,
@@ -174,6 +174,19 @@ fn a_view_is_refused_if_the_catalogue_became_outdated_while_billing_was_asked() 
     managers.until(|managers| managers.lab.reply.is_some());
 
     assert_eq!(managers.lab.reply, Some(ApiReply::Unavailable(Cause::NotServing)));
+}
+
+#[test]
+fn a_message_is_refused_if_the_catalogue_became_outdated_while_billing_was_asked() {
+    let headers = "P-Asserted-Identity: <sip:bob@lab.test>\r\nContent-Type: text/plain\r\n";
+    let mut manager = Manager::start(config(false), None);
+    assert_eq!(manager.request("MESSAGE sip:alice@lab.test", headers, "hello"), 202);
+
+    let newer = v1::RecordCatalogue { version: 1_000, ..v1::RecordCatalogue::default() };
+    manager.apply(v1::command::Kind::RecordCatalogue(newer));
+
+    assert!(manager.agent.is_serving());
+    assert_eq!(manager.request("MESSAGE sip:alice@lab.test", headers, "hello"), 503);
 }
 
 #[test]
