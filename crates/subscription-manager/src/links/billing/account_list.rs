@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use placement::PresentityKey;
 use presence_agent::auth::Invalidated;
 use prost::Message as _;
-use proto::v1::{ListAccountsRequest, ListedAccount, ListedAccounts};
+use proto::v1::{AuthoriseResponse, ListAccountsRequest, ListedAccount, ListedAccounts};
 use rpc::v1::account_list_client::AccountListClient;
 use tokio::time::timeout;
 use tonic::{Code, Status};
@@ -22,6 +22,8 @@ const MAX_CHANGED: usize = 1_000;
 /// The memory of a list for each person that the catalogue may have, and at least in all.
 const BYTES_PER_ACCOUNT: usize = 1_024;
 const MIN_BYTES: usize = 16 << 20;
+/// The accounts that wait for the supplier of people. Above: billing names them again with later answers.
+const MAX_NAMED_ACCOUNTS: usize = 10_000;
 
 #[derive(Default)]
 pub struct ReceivedList {
@@ -45,6 +47,24 @@ pub enum ChangedAccounts {
 }
 
 impl AuthLink {
+    /// Returns the accounts that answers have named since the last call.
+    pub fn take_accounts(&self) -> Vec<ListedAccount> {
+        std::mem::take(&mut *self.named_accounts.lock()).into_values().collect()
+    }
+
+    /// `account` is the one in the question, which may be a login.
+    pub(super) fn note_account(&self, account: String, answer: &AuthoriseResponse) {
+        let Some(holder) = answer.holder.clone().filter(|_| !answer.unknown_account) else { return };
+        let address = if answer.identity.is_empty() { account } else { answer.identity.clone() };
+        let mut named_accounts = self.named_accounts.lock();
+        let addresses = answer.addresses.clone();
+        let tenant = answer.tenant.clone();
+        if named_accounts.len() < MAX_NAMED_ACCOUNTS {
+            named_accounts
+                .insert(address.clone(), ListedAccount { address, addresses, tenant, holder: Some(holder) });
+        }
+    }
+
     /// Returns all accounts; `None` if the adapter or billing has no list.
     pub async fn accounts(&self, max: usize) -> Result<Option<Vec<ListedAccount>>, Status> {
         Ok(self.list(&[], max).await?.map(|list| list.accounts))

@@ -26,8 +26,8 @@ const MAX_QUEUED: usize = 16_384;
 const MAX_REQUEST_BYTES: usize = 8 * 1024;
 /// The pauses before a stream is opened again. The first is short, because without a stream no request can wait for its turn.
 const REOPEN: GrowingPause = GrowingPause::new(Duration::from_millis(100), Duration::from_secs(2));
-/// The same for a server without such streams; it may be replaced.
-const UNSUPPORTED_PAUSE: Duration = Duration::from_secs(60);
+/// The pause before a stream is requested again from a server that does not support it; the server may have been replaced.
+pub const UNSUPPORTED_PAUSE: Duration = Duration::from_secs(60);
 
 /// The code of a failure with `is_unclear`.
 pub const UNCLEAR: Code = Code::DataLoss;
