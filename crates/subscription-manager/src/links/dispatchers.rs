@@ -85,7 +85,7 @@ impl Links {
         demux: Demux,
         egress: Egress,
     ) -> Links {
-        let table = Mutex::default();
+        let table = Mutex::new(Table::new(limits.links));
         let next = AtomicU64::new(1);
         let requests = Requests::registered();
         let reached = watch::Sender::default();
@@ -196,9 +196,6 @@ impl Links {
         let mut table = self.0.table.lock();
         if let Some(substitute) = needed.and_then(|needed| table.stand_in(next_hop, needed)) {
             counter!(STOOD_IN).increment(1);
-            if table.stand_ins.len() >= self.0.limits.links {
-                table.stand_ins.clear();
-            }
             table.stand_ins.insert(next_hop, substitute);
             return self.enqueue(&mut table, substitute, bytes);
         }
@@ -227,7 +224,7 @@ impl Links {
             open.queue.max_capacity() - open.queue.capacity() > limits.link_queue / NOTIFY_PART
                 || open.waiting.load(Ordering::Relaxed) > limits.link_bytes / NOTIFY_PART
         };
-        let routes = table.by_dispatcher.iter().chain(&table.stand_ins);
+        let routes = table.by_dispatcher.iter().chain(table.stand_ins.range(..));
         routes.filter(|(_, link)| table.queues.get(link).is_some_and(lags)).map(|(hop, _)| *hop).collect()
     }
 

@@ -157,7 +157,7 @@ impl Agent {
             account_counts: AccountCounts::default(),
             addresses: Addresses::default(),
             calls: Calls::new(config.limits.calls),
-            decisions: Decisions::default(),
+            decisions: Decisions::new(config.limits.verdicts),
             ownership: Ownership::default(),
             progress: GroupProgress::default(),
             erasure: Erasure::default(),

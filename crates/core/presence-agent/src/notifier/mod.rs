@@ -144,7 +144,7 @@ impl Notifier {
             fetches: BTreeMap::new(),
             conditions: BTreeMap::new(),
             pacing: Pacing::default(),
-            partials: PartialDocuments::default(),
+            partials: PartialDocuments::new(),
             feature_keys: FeatureKeys::default(),
             entry_times: EntryTimes::default(),
         }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 
 use bytes::Bytes;
+use limits::Cache;
 use presence_agent::LinkId;
 use sip::control::UdpListeners;
 use tokio::sync::mpsc;
@@ -13,13 +14,12 @@ use tokio_util::sync::CancellationToken;
 
 use crate::links::stand_in::Needed;
 
-#[derive(Default)]
 pub(super) struct Table {
     pub queues: HashMap<LinkId, Open>,
     /// The connection for each internal address of a dispatcher.
     pub by_dispatcher: HashMap<SocketAddr, LinkId>,
     /// The connection that last sent a request in place of each dispatcher that is lost or lacks an address.
-    pub stand_ins: HashMap<SocketAddr, LinkId>,
+    pub stand_ins: Cache<SocketAddr, LinkId>,
     /// The listeners and next hops of datagrams that were lost, because no dispatcher had the address of the listener.
     pub stranded: BTreeSet<(SocketAddr, SocketAddr)>,
 }
@@ -40,6 +40,11 @@ pub(super) struct Open {
 }
 
 impl Table {
+    pub fn new(max_links: usize) -> Table {
+        let stand_ins = Cache::new(max_links.saturating_mul(2));
+        Table { queues: HashMap::new(), by_dispatcher: HashMap::new(), stand_ins, stranded: BTreeSet::new() }
+    }
+
     pub fn connection_to(&self, next_hop: SocketAddr) -> Option<LinkId> {
         self.by_dispatcher.get(&next_hop).copied().filter(|link| self.queues.contains_key(link))
     }
@@ -96,6 +101,6 @@ impl Table {
             open.closed.cancel();
         }
         self.by_dispatcher.retain(|_, known| *known != link);
-        self.stand_ins.retain(|_, known| *known != link);
+        self.stand_ins.retain(|known| *known != link);
     }
 }

@@ -30,7 +30,7 @@ use crate::values::LinkId;
 use crate::values::choices::do_not_disturb_at_pbx;
 
 /// The questions about calls that wait for billing, by their deadlines.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Decisions {
     waiting: BTreeMap<QuestionId, (Question, Step)>,
     count: u64,
@@ -80,6 +80,10 @@ const API_TIMEOUT: Duration = Duration::from_secs(1);
 const UNAVAILABLE: &str = "Temporarily Unavailable";
 
 impl Decisions {
+    pub fn new(kept_denials: usize) -> Decisions {
+        Decisions { waiting: BTreeMap::new(), count: 0, denials: Denials::new(kept_denials) }
+    }
+
     pub fn ask(&mut self, cx: &mut Context<'_>, mut question: Question) {
         question.caller = notation::without_display_name(&question.caller).to_owned();
         let timeout = if matches!(question.asker, Asker::Api(_)) { API_TIMEOUT } else { DISPATCHER_TIMEOUT };

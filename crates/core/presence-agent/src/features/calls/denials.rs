@@ -3,8 +3,7 @@
 //!
 //! A call does not wait long for billing, so the last denial of a user counts until billing gives another answer.
 
-use std::collections::BTreeMap;
-
+use limits::Cache;
 use placement::PresentityKey;
 
 use super::rules;
@@ -12,9 +11,9 @@ use crate::auth::catalogue::is_removed;
 use crate::auth::{Authorisation, AuthorisationRequest, BillingDecision};
 use crate::context::Context;
 
-/// By main address; only of users with call rules, and at most `limits.verdicts`.
-#[derive(Debug, Default)]
-pub(crate) struct Denials(BTreeMap<PresentityKey, Denial>);
+/// By main address; only of users with call rules.
+#[derive(Debug)]
+pub(crate) struct Denials(Cache<PresentityKey, Denial>);
 
 #[derive(Clone, Copy, Debug)]
 enum Denial {
@@ -23,6 +22,11 @@ enum Denial {
 }
 
 impl Denials {
+    /// Keeps at least the last `kept` denials. A cache drops half of its entries at a time, so it needs twice that capacity.
+    pub fn new(kept: usize) -> Denials {
+        Denials(Cache::new(kept.saturating_mul(2)))
+    }
+
     /// Records the answer to [`AuthorisationRequest::of_address`], also if the answer is too late for its call.
     pub fn note(&mut self, cx: &Context<'_>, question: &AuthorisationRequest, answer: &Authorisation) {
         let address = &question.subject.account;
@@ -38,9 +42,6 @@ impl Denials {
         if answer.decision != BillingDecision::Deny || !rules::exist(cx.shard.presentity_of(user)) {
             return;
         }
-        if self.0.len() >= cx.config.limits.verdicts {
-            self.0.pop_first();
-        }
         let denial = if answer.is_unknown { Denial::NoAccount } else { Denial::Blocked };
         self.0.insert(PresentityKey::restored(user), denial);
     }
@@ -51,7 +52,7 @@ impl Denials {
         if person.erasure > 0 || catalogue::is_blocked(&person) || is_removed(cx.env, user) {
             return true;
         }
-        match self.0.get(user) {
+        match self.0.peek(user) {
             None => false,
             Some(Denial::Blocked) => true,
             // An address that never was an account, such as a ring group, keeps its forwards. Only a directory that lists the
