@@ -2,6 +2,7 @@ use std::collections::BTreeSet;
 
 use placement::Slot;
 use presence::status::Status;
+use sip::{Message, MessageLimits, ResponseWriter};
 
 use crate::agent::testing::{Manager, config, now};
 use crate::api::ApiReply;
@@ -57,6 +58,23 @@ fn a_notify_and_its_retransmission_wait_until_they_are_allowed() {
 
     assert!(sent[1].contains("<basic>open</basic>"), "{sent:?}");
     assert_eq!(sent, ["", &sent[1], "", &sent[1]]);
+}
+
+#[test]
+fn a_notify_waits_for_a_free_transaction_and_does_not_fail() {
+    let mut config = config(true);
+    config.limits.client_transactions = 1;
+    let mut manager = Manager::start(config, None);
+    let parse = |bytes| Message::parse(bytes, &MessageLimits::default()).unwrap();
+    manager.request("SUBSCRIBE sip:bob@lab.test", "", "");
+    let first = parse(std::mem::take(&mut manager.sent).into());
+    manager.request("SUBSCRIBE sip:bob@lab.test", "Contact: <sip:bob@192.0.2.8>\r\n", "");
+    assert_eq!(manager.sent, "");
+
+    manager.agent.handle_response(&parse(ResponseWriter::new(&first, 200).finish()), now());
+    manager.perform();
+
+    assert!(manager.sent.starts_with("NOTIFY sip:bob@192.0.2.8 "), "no retry is awaited: {}", manager.sent);
 }
 
 #[test]

@@ -105,6 +105,18 @@ fn a_permit_that_no_request_needs_is_returned() {
 }
 
 #[test]
+fn a_pbx_to_which_the_dispatcher_cannot_connect_is_lost() {
+    let (mut office, lamp) = with_lit_lamp();
+
+    office.server.refusals.insert("101", 430);
+    office.wait(12_000);
+
+    let failure = office.health.failure.clone().unwrap_or_default();
+    assert!(failure.starts_with("the dispatcher cannot connect to 192.0.2.50"), "{:?}", office.health);
+    assert!(!office.is_lit(&lamp));
+}
+
+#[test]
 fn two_refusals_lead_to_the_next_server_and_the_return_changes_no_lamp() {
     let (mut office, lamp) = with_lit_lamp();
     let mut remote = remote(Some("pw"));
