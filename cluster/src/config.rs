@@ -255,8 +255,6 @@ pub struct NodeLimits {
     /// Maximum time that an entry waits for more commands after an entry with several. A single command is not
     /// delayed, and after a slow entry one with many waits longer.
     pub gather: Duration,
-    /// Maximum time that a busy leader delays an entry for a follower that does not wait for it.
-    pub follower_delay: Duration,
     /// How long a command waits for a leader that accepts it before it is `Failed`.
     pub leaderless_wait: Duration,
     /// How long a command without an outcome is proposed again before it is `Lost`.
@@ -339,7 +337,6 @@ impl Default for NodeLimits {
             entry_bytes: MAX_ENTRY_BYTES,
             entries_in_flight: 1,
             gather: Duration::from_millis(3),
-            follower_delay: Duration::from_millis(30),
             leaderless_wait: Duration::from_secs(3),
             give_up: Duration::from_secs(32),
             repropose_after: Duration::from_secs(4),

@@ -66,10 +66,10 @@ impl Group {
     /// node's id, incarnation and `ticket` in it, `Failed`, or `Lost`. A ticket names one command of this incarnation
     /// and must not be used again. A command above `NodeLimits::entry_bytes` is `Failed`.
     pub fn propose(&self, ticket: u64, command: Bytes) -> Result<(), QueueFull> {
-        self.propose_with(ticket, command, Urgency::Everywhere)
+        self.propose_with(ticket, command, Urgency::Immediate)
     }
 
-    /// As [`Self::propose`], with a hint which nodes wait for the command.
+    /// As [`Self::propose`], with a hint whether the command may wait for the entry of another command.
     pub fn propose_with(&self, ticket: u64, command: Bytes, urgency: Urgency) -> Result<(), QueueFull> {
         self.proposals.propose(ticket, command, urgency)
     }

@@ -18,7 +18,7 @@ metric_list! {
     counter PROPOSALS_LOST = "vedette_log_proposals_lost_total"
         "Commands given up without knowing whether they were committed, by `group`.";
     counter APPENDS_DELAYED = "vedette_log_appends_delayed_total"
-        "Appends that this node delayed as leader, so that a follower syncs several entries together, by `group`.";
+        "Always 0, by `group`: a leader delays no append. It remains for dashboards that were made for 0.5.0.";
     counter ENTRIES_PROPOSED = "vedette_log_entries_proposed_total"
         "Log entries that this node proposed as leader, by `group`.";
     histogram COMMANDS_PER_ENTRY = "vedette_log_commands_per_entry"
@@ -88,7 +88,6 @@ pub(crate) struct GroupMetrics {
     pub proposals_refused: Counter,
     pub proposals_failed: Counter,
     pub proposals_lost: Counter,
-    pub appends_delayed: Counter,
     pub entries_proposed: Counter,
     pub commands_per_entry: Histogram,
     pub entries_applied: Counter,
@@ -106,13 +105,13 @@ impl GroupMetrics {
         let counter = |name| metrics::counter!(name, "group" => label.clone());
         let gauge = |name| metrics::gauge!(name, "group" => label.clone());
         let histogram = |name| metrics::histogram!(name, "group" => label.clone());
+        counter(APPENDS_DELAYED).increment(0);
         GroupMetrics {
             proposals_open: gauge(PROPOSALS_OPEN),
             proposals_queued: gauge(PROPOSALS_QUEUED),
             proposals_refused: counter(PROPOSALS_REFUSED),
             proposals_failed: counter(PROPOSALS_FAILED),
             proposals_lost: counter(PROPOSALS_LOST),
-            appends_delayed: counter(APPENDS_DELAYED),
             entries_proposed: counter(ENTRIES_PROPOSED),
             commands_per_entry: histogram(COMMANDS_PER_ENTRY),
             entries_applied: counter(ENTRIES_APPLIED),

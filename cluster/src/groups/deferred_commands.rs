@@ -27,7 +27,7 @@ pub struct DeferredCommands {
 
 impl DeferredCommands {
     pub fn add(&mut self, urgency: Urgency, now: Instant) {
-        if urgency != Urgency::Deferred {
+        if urgency == Urgency::Immediate {
             self.last_urgent = Some(now);
             self.due = Some(now);
         } else if self.due.is_none() {
@@ -61,7 +61,7 @@ mod tests {
         commands.add(Urgency::Deferred, now);
         assert_eq!(commands.hold(1, now), Some(now + MAX_WAIT));
 
-        commands.add(Urgency::Local, now);
+        commands.add(Urgency::Immediate, now);
         commands.add(Urgency::Deferred, now);
         assert_eq!(commands.hold(3, now), None);
         assert_eq!(commands.finish(0, now), 1);
@@ -91,7 +91,7 @@ mod tests {
 
     fn after_urgent(now: Instant) -> DeferredCommands {
         let mut commands = DeferredCommands::default();
-        commands.add(Urgency::Everywhere, now);
+        commands.add(Urgency::Immediate, now);
         commands.finish(0, now);
         commands
     }

@@ -85,9 +85,9 @@ impl Forwarder {
         let client = self.client.clone();
         Box::pin(async move {
             let outcome = if leader == own.node {
-                Some(queue.accept(own.node, own.incarnation, proposals(&batch, leader)).await)
+                Some(queue.accept(own.node, own.incarnation, proposals(&batch)).await)
             } else {
-                client.send(leader, own.group, own.incarnation, proposals(&batch, leader)).await
+                client.send(leader, own.group, own.incarnation, proposals(&batch)).await
             };
             match outcome {
                 Some(ProposeOutcome::Accepted) => return,
@@ -100,13 +100,11 @@ impl Forwarder {
     }
 }
 
-fn proposals(batch: &[SentCommand], leader: NodeId) -> Vec<Proposal> {
+fn proposals(batch: &[SentCommand]) -> Vec<Proposal> {
     let proposal = |sent: &SentCommand| {
         let urgency = match sent.urgency {
             Urgency::Deferred => ProposalUrgency::Deferred,
-            Urgency::Local => ProposalUrgency::Local,
-            Urgency::LocalAnd(waiter) if waiter == leader => ProposalUrgency::Local,
-            Urgency::LocalAnd(_) | Urgency::Everywhere => ProposalUrgency::Unspecified,
+            Urgency::Immediate => ProposalUrgency::Unspecified,
         };
         Proposal { ticket: sent.ticket, command: sent.command.clone(), urgency: urgency.into() }
     };

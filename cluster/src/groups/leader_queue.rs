@@ -73,11 +73,7 @@ impl LeaderQueue {
         bytes.forget();
         proposals.is_writing.store(true, Ordering::Relaxed);
         for (place, proposal) in places.zip(batch) {
-            let urgency = match proposal.urgency() {
-                ProposalUrgency::Deferred => Urgency::Deferred,
-                ProposalUrgency::Local => Urgency::Local,
-                ProposalUrgency::Unspecified => Urgency::Everywhere,
-            };
+            let urgency = urgency_of(&proposal);
             let Proposal { ticket, command, .. } = proposal;
             place.send((LogItem { origin: origin.0, incarnation, ticket, command }, urgency));
         }
@@ -116,6 +112,27 @@ impl LeaderQueue {
     }
 }
 
+fn urgency_of(proposal: &Proposal) -> Urgency {
+    match proposal.urgency() {
+        ProposalUrgency::Deferred => Urgency::Deferred,
+        ProposalUrgency::Unspecified => Urgency::Immediate,
+    }
+}
+
 fn length_of<'a>(commands: impl Iterator<Item = &'a Bytes>) -> u32 {
     commands.map(|command| command.len() as u32).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn of_the_three_hints_of_version_0_5_only_the_last_lets_a_command_wait() {
+        let on_wire = [0, 1, 2].map(|urgency| Proposal::decode(&[3 << 3, urgency][..]).unwrap());
+
+        let read = on_wire.each_ref().map(urgency_of);
+
+        assert_eq!(read, [Urgency::Immediate, Urgency::Immediate, Urgency::Deferred]);
+    }
 }

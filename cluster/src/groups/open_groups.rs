@@ -31,7 +31,6 @@ use crate::peers::Peers;
 use crate::planted::Planted;
 use crate::propose::Proposals;
 use crate::raft::applier::{Applier, NewChild, SplitLink};
-use crate::raft::follower_delay::FollowerDelay;
 use crate::raft::group::RaftGroup;
 use crate::raft::group_log::GroupLog;
 use crate::raft::network::Network;
@@ -237,9 +236,6 @@ impl GroupStarter {
         let peers = self.peers.clone();
         let appends = self.appends.clone();
         let progress = applier.progress();
-        // A follower's lease is valid only with the delayed entries, and must still last over two heartbeats.
-        let lease_reserve = timings.lease.saturating_sub(2 * timings.heartbeat);
-        let follower_delay = Arc::new(FollowerDelay::new(limits.follower_delay.min(lease_reserve / 4)));
         let network = Network {
             group: id,
             header,
@@ -251,7 +247,6 @@ impl GroupStarter {
             progress,
             proposals: proposals.clone(),
             acknowledgements: Arc::default(),
-            follower_delay,
             reversion: Arc::default(),
             resigning: Arc::default(),
         };

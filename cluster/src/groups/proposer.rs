@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::OptionFuture;
-use placement::{NodeId, Urgency};
+use placement::Urgency;
 use proto::v1::LogItem;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -43,8 +43,6 @@ pub struct Proposer {
     items: mpsc::Receiver<(LogItem, Urgency)>,
     /// The commands of the next entry.
     gathered: VecDeque<LogItem>,
-    /// Which nodes wait for these commands.
-    urgency: Urgency,
     deferred: DeferredCommands,
     batcher: Batcher,
     in_flight: VecDeque<Flight>,
@@ -60,8 +58,6 @@ struct Flight {
 
 /// The interval at which a leader that cannot stamp entries yet checks again.
 const AWAIT_TIME: Duration = Duration::from_millis(50);
-/// A larger entry is delayed for no follower: its commands share the sync already, and a backlog of them would take long to apply.
-const MAX_DELAYED_COMMANDS: usize = 8;
 
 impl Proposer {
     pub fn new(
@@ -80,7 +76,6 @@ impl Proposer {
             leadership: Leadership::default(),
             items,
             gathered: VecDeque::new(),
-            urgency: Urgency::Local,
             deferred: DeferredCommands::default(),
             batcher: Batcher::new(limits.gather),
             in_flight: VecDeque::new(),
@@ -147,12 +142,6 @@ impl Proposer {
                 return Ok(Some(until));
             }
             let (entry, commands) = self.next_entry();
-            if commands <= MAX_DELAYED_COMMANDS && self.in_flight.is_empty() {
-                self.raft.plan_next_entry(self.urgency, now);
-            }
-            if self.gathered.is_empty() {
-                self.urgency = Urgency::Local;
-            }
             let commands = commands.saturating_sub(self.deferred.finish(self.gathered.len(), now));
             let submitted = self.raft.submit(entry).await.ok_or(Stopped)?;
             self.in_flight.push_back(Flight { submitted, commands, since: now });
@@ -191,8 +180,6 @@ impl Proposer {
         while self.gathered.len() < self.limits.entry_commands.max(1)
             && let Ok((item, urgency)) = self.items.try_recv()
         {
-            let at_origin = Urgency::at(NodeId(item.origin), self.proposals.node);
-            self.urgency = self.urgency.join(urgency).join(at_origin);
             self.deferred.add(urgency, now);
             self.gathered.push_back(item);
         }

@@ -166,7 +166,7 @@ mod tests {
         let proposals = Proposals::new(GroupId(1), NodeId(1), 1, &limits);
         let needs_earlier_tick = |ticket, length| {
             proposals.next_tick();
-            proposals.propose(ticket, vec![0; length].into(), Urgency::Everywhere).unwrap();
+            proposals.propose(ticket, vec![0; length].into(), Urgency::Immediate).unwrap();
             proposals.wait_for_earlier_tick().now_or_never().is_some()
         };
 

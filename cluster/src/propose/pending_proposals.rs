@@ -265,7 +265,7 @@ mod tests {
         let now = Instant::now();
         let mut pending = PendingProposals::new(10, MANY, TIMEOUTS);
         for (ticket, len) in [(1, 900), (2, 10), (3, 10)] {
-            pending.propose(ticket, Bytes::from(vec![0; len]), Urgency::Everywhere, now).unwrap();
+            pending.propose(ticket, Bytes::from(vec![0; len]), Urgency::Immediate, now).unwrap();
         }
 
         assert_eq!(tickets(&pending.take(10, 100, now)), [1]);
@@ -276,11 +276,11 @@ mod tests {
     fn a_full_queue_refuses_until_a_command_ends() {
         let now = Instant::now();
         let mut pending = PendingProposals::new(1, MANY, TIMEOUTS);
-        pending.propose(1, Bytes::new(), Urgency::Everywhere, now).unwrap();
+        pending.propose(1, Bytes::new(), Urgency::Immediate, now).unwrap();
 
-        assert_eq!(pending.propose(2, Bytes::new(), Urgency::Everywhere, now), Err(QueueFull));
+        assert_eq!(pending.propose(2, Bytes::new(), Urgency::Immediate, now), Err(QueueFull));
         pending.committed(1);
-        assert_eq!(pending.propose(2, Bytes::new(), Urgency::Everywhere, now), Ok(()));
+        assert_eq!(pending.propose(2, Bytes::new(), Urgency::Immediate, now), Ok(()));
     }
 
     #[test]
@@ -288,7 +288,7 @@ mod tests {
         let now = Instant::now();
         let mut pending = PendingProposals::new(10, 1_000, TIMEOUTS);
         let propose = |pending: &mut PendingProposals, ticket, len| {
-            pending.propose(ticket, vec![0; len].into(), Urgency::Everywhere, now)
+            pending.propose(ticket, vec![0; len].into(), Urgency::Immediate, now)
         };
 
         assert_eq!(propose(&mut pending, 1, 1_001), Ok(()));
@@ -382,7 +382,7 @@ mod tests {
         let now = Instant::now();
         let mut pending = PendingProposals::new(10, MANY, TIMEOUTS);
         for &ticket in tickets {
-            pending.propose(ticket, Bytes::from_static(b"x"), Urgency::Everywhere, now).unwrap();
+            pending.propose(ticket, Bytes::from_static(b"x"), Urgency::Immediate, now).unwrap();
         }
         (pending, now)
     }

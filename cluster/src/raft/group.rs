@@ -16,17 +16,16 @@ use openraft::raft::{
 use openraft::storage::Snapshot as RaftSnapshot;
 use openraft::{EmptyNode, ServerState};
 use parking_lot::Mutex;
-use placement::{GroupId, NodeId, Urgency};
+use placement::{GroupId, NodeId};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
 use tokio::time::Instant;
 
 use super::applier::Progress;
 use super::detached::DetachedOnDrop;
-use super::follower_delay::Plan;
 use super::group_log::GroupLog;
 use super::network::Network;
 use super::watermark::Mark;
-use super::{LogId, Payload, Raft, SnapshotMeta, TypeConfig, Vote, last_of, next};
+use super::{LogId, Payload, Raft, SnapshotMeta, TypeConfig, Vote, last_of};
 use crate::clocks::{SharedClock, Stamp, millis};
 use crate::leadership::leader_state::{LeaderReport, LeaderState};
 use crate::membership::reconfiguration::GroupMembers;
@@ -141,25 +140,6 @@ impl RaftGroup {
         match self.0.raft.initialize(members).await {
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
             Err(error) => Err(error.to_string()),
-        }
-    }
-
-    /// Lets one follower get the next entry later, if the group has three voters and the urgency allows it.
-    pub fn plan_next_entry(&self, urgency: Urgency, now: Instant) {
-        let waiter = match urgency {
-            Urgency::Deferred | Urgency::Local => None,
-            Urgency::LocalAnd(waiter) => Some(waiter),
-            Urgency::Everywhere => return,
-        };
-        let Network { log, progress, follower_delay, .. } = &self.0.network;
-        let Some(members) = progress.members_if_applied(log.last_members_index()) else { return };
-        let [voters] = &members.get_joint_config()[..] else { return };
-        let mut followers = voters.iter().copied().map(NodeId).filter(|voter| *voter != self.node());
-        if voters.len() == 3
-            && !self.is_transferring()
-            && let [Some(one), Some(other), None] = [followers.next(), followers.next(), followers.next()]
-        {
-            follower_delay.plan(Plan { index: next(log.last()), followers: [one, other], waiter }, now);
         }
     }
 

@@ -184,13 +184,6 @@ impl GroupLog {
         Some((self.log_id(index).await.ok()??, entries))
     }
 
-    /// Returns the records after `previous` and up to the index `last` that are in memory, as long as the same leader has written them.
-    pub fn continuation(&self, previous: LogId, last: u64) -> impl Iterator<Item = RaftEntry> + use<> {
-        let entries = self.0.view.lock().tail_since(previous.index + 1, last + 1, APPEND_BYTES);
-        // A link may outlive its leadership, and the next leader may have replaced the records.
-        entries.into_iter().flatten().take_while(move |entry| entry.log_id.leader_id == previous.leader_id)
-    }
-
     async fn purge_upto(&self, upto: LogId) -> io::Result<()> {
         if let Some(snapshots) = self.0.snapshots.get().cloned() {
             machine::blocking(move || snapshots.cover(wire::log_id(&upto))).await??;

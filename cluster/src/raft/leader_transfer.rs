@@ -43,7 +43,7 @@ impl RaftGroup {
             tokio::time::sleep_until(until).await;
         }
         self.0.stopping.store(true, Ordering::Relaxed);
-        self.end_delays();
+        self.flush_deferred();
         let _one_at_a_time = self.0.transfer.lock().await;
         if !self.is_leader() {
             return;
@@ -58,7 +58,7 @@ impl RaftGroup {
     pub async fn transfer_leadership_to(&self, successor: NodeId) -> bool {
         let _one_at_a_time = self.0.transfer.lock().await;
         self.0.transferring.store(true, Ordering::Relaxed);
-        self.end_delays();
+        self.flush_deferred();
         let caught_up = async {
             while !self.successors().contains(&successor) {
                 tokio::time::sleep(CHECK_INTERVAL).await;
@@ -116,10 +116,9 @@ impl RaftGroup {
         is_well.then(|| GroupHealth { term: self.status().term, voters: voters.clone(), live })
     }
 
-    /// Sends deferred commands and delayed entries at once, because a successor needs the whole log.
-    fn end_delays(&self) {
+    /// Ends the wait of deferred commands. The transfer waits for their entry, because a successor needs the whole log.
+    fn flush_deferred(&self) {
         self.0.network.proposals.wake_proposer();
-        self.0.network.follower_delay.end();
     }
 
     async fn find_successor(&self, wanted: Option<NodeId>) -> bool {

@@ -18,7 +18,6 @@
 //! | `applier` | the state machine: forwards committed entries to the group's consumer |
 //! | **The link to another node** | |
 //! | `append_size`, `commit_notification` | what the next append to a follower carries, and how the follower learns of commits |
-//! | `follower_delay` | which follower of a busy group gets an entry later |
 //! | `standby_feed` | how a far standby keeps up after a change of the leader |
 //! | `acknowledgements` | what each member has stored, and since when |
 //! | `network` | openraft's calls to other nodes, with the leases that they grant |
@@ -46,7 +45,6 @@ mod duties;
 pub mod elections;
 mod erasure;
 mod executor;
-pub mod follower_delay;
 pub mod group;
 pub mod group_log;
 pub mod heartbeats;
@@ -80,7 +78,7 @@ mod suite_test;
 
 use bytes::Bytes;
 use openraft::EmptyNode;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::AppendEntriesRequest;
 
 use crate::snapshots::SnapshotData;
 
@@ -119,13 +117,4 @@ fn next(id: Option<LogId>) -> u64 {
 /// Returns the last record that a node has after accepting this append.
 fn last_of(rpc: &AppendEntriesRequest<TypeConfig>) -> Option<LogId> {
     rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id)
-}
-
-/// Returns the answer to openraft's append that ended with `asked`, for a node that has all records up to `stored`.
-fn success_upto(stored: Option<LogId>, asked: Option<LogId>) -> AppendEntriesResponse<u64> {
-    if stored >= asked {
-        AppendEntriesResponse::Success
-    } else {
-        AppendEntriesResponse::PartialSuccess(stored)
-    }
 }

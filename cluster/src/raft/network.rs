@@ -26,11 +26,10 @@ use super::acknowledgements::Acknowledgements;
 use super::append_size::AppendSize;
 use super::applier::Progress;
 use super::commit_notification::{CommitNotifications, Sending, committed_when_stored};
-use super::follower_delay::FollowerDelay;
 use super::group_log::GroupLog;
 use super::standby_feed::StandbyFeed;
 use super::wire::{self, Malformed};
-use super::{LogId, NO_CANDIDATE, TypeConfig, Vote, executor, last_of, success_upto};
+use super::{LogId, NO_CANDIDATE, TypeConfig, Vote, executor, last_of};
 use crate::calls::{Call, Calls};
 use crate::clocks::SharedClock;
 use crate::leadership::followers::FollowerAnswer;
@@ -44,9 +43,6 @@ use crate::snapshots::SnapshotData;
 
 /// Pause after a node could not be reached.
 const UNREACHABLE_PAUSE: Duration = Duration::from_millis(100);
-/// How long a link answers for a follower that is ahead of openraft. openraft catches up at once, unless it has purged the records; then
-/// its heartbeats must reach the follower again.
-const MAX_AHEAD: Duration = Duration::from_millis(100);
 const PIECE: usize = 512 * 1024;
 const PIECES_AHEAD: usize = 4;
 
@@ -66,7 +62,6 @@ pub struct Network {
     pub progress: Arc<Progress>,
     pub proposals: Arc<Proposals>,
     pub acknowledgements: Arc<Mutex<Acknowledgements>>,
-    pub follower_delay: Arc<FollowerDelay>,
     /// Notified when a member lacks records that it has acknowledged; see `older_disk`.
     pub reversion: Arc<Notify>,
     /// This leader resigns: it accepts no proposals and sends no appends. See `duties`.
@@ -80,8 +75,6 @@ pub struct GroupLink {
     notifications: CommitNotifications,
     size: AppendSize,
     feed: StandbyFeed,
-    /// The last record that the follower has acknowledged beyond an append of openraft, and when.
-    ahead: Option<(Option<LogId>, Instant)>,
     /// See [`Network::placed_in`].
     placed_in: u64,
 }
@@ -101,7 +94,6 @@ impl Network {
             notifications: CommitNotifications::default(),
             size: if self.peers.local.is_standby(target) { AppendSize::FULL } else { AppendSize::default() },
             feed: StandbyFeed::default(),
-            ahead: None,
             placed_in: self.placed_in(target).unwrap_or(0),
         }
     }
@@ -157,7 +149,7 @@ impl RaftNetwork<TypeConfig> for GroupLink {
             return Err(RPCError::Unreachable(Unreachable::new(&NotTaken::Resigned)));
         }
         if !self.is_to_standby() {
-            return self.append_to_follower(rpc).await;
+            return self.send_append(rpc).await;
         }
         if self.feed.has_stored(&rpc) {
             return Ok(AppendEntriesResponse::Success);
@@ -285,41 +277,6 @@ impl GroupLink {
         matches!(reply, Ok(Ok(reply)) if reply.get_ref().stands)
     }
 
-    /// Sends an append when it is due (see `follower_delay`), together with the records that have followed meanwhile.
-    async fn append_to_follower(
-        &mut self,
-        mut rpc: AppendEntriesRequest<TypeConfig>,
-    ) -> Result<AppendEntriesResponse<u64>, RpcError> {
-        let asked = last_of(&rpc);
-        // The last append carried more records than openraft asked for. Answer for the follower, so that these are not sent
-        // twice.
-        if let Some((stored, at)) = self.ahead
-            && rpc.prev_log_id < stored
-            && at.elapsed() < MAX_AHEAD
-        {
-            return Ok(success_upto(stored, asked));
-        }
-        let first = rpc.entries.first().map(|entry| entry.log_id);
-        if let Some((first, last)) = first.zip(asked)
-            && let Some(newest) = self.network.follower_delay.wait(NodeId(self.to.target), first, last).await
-        {
-            self.network.proposals.metrics.appends_delayed.increment(1);
-            // Add records only within this leadership. The record of a later leadership does not show what was on the disk
-            // in this one.
-            if newest.leader_id == rpc.vote.leader_id {
-                rpc.entries.extend(self.network.log.continuation(last, newest.index));
-            }
-        }
-        let last = last_of(&rpc);
-        let stored = match self.send_append(rpc).await? {
-            AppendEntriesResponse::Success => last,
-            AppendEntriesResponse::PartialSuccess(stored) => stored,
-            refusal => return Ok(refusal),
-        };
-        self.ahead = (stored > asked).then(|| (stored, Instant::now()));
-        Ok(success_upto(stored, asked))
-    }
-
     /// Sends one append with the leader's time and a lease, and records what the reply shows about the follower.
     async fn send_append(
         &mut self,
@@ -358,7 +315,6 @@ impl GroupLink {
             self.network.appends.send_unanswered(target, message).map_err(|status| self.failed(status))?;
             return Ok(AppendEntriesResponse::Success);
         }
-        let last_took = self.network.follower_delay.take_answer_time(target);
         let reply = self.network.appends.call(target, message).await;
         let reply = reply.map_err(|status| self.failed(status))?;
         self.feed.resume_after(reply.resume_after);
@@ -381,11 +337,6 @@ impl GroupLink {
         }
         if matches!(response, AppendEntriesResponse::Success) {
             self.notifications.confirm(last, committed, sent);
-            // An append without records needs no sync, so its time would make a slow disk look fast. Keep the earlier time.
-            let took = if rpc.entries.is_empty() { last_took } else { Some(sent.elapsed()) };
-            if let Some(took) = took {
-                self.network.follower_delay.set_answer_time(target, took);
-            }
         }
         if matches!(response, AppendEntriesResponse::HigherVote(_)) {
             self.answer_received();

@@ -7,7 +7,7 @@
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 
 use super::group_log::GroupLog;
-use super::{LogId, TypeConfig, last_of, next, success_upto};
+use super::{LogId, TypeConfig, last_of, next};
 use crate::planted::Planted;
 
 type Append = AppendEntriesRequest<TypeConfig>;
@@ -56,6 +56,10 @@ impl StandbyFeed {
     /// Records that the standby has all records up to `stored`, and returns the answer to openraft's append that ended with `asked`.
     pub fn acknowledge(&mut self, stored: Option<LogId>, asked: Option<LogId>) -> AppendEntriesResponse<u64> {
         self.stored = self.stored.max(stored);
-        success_upto(stored, asked)
+        if stored >= asked {
+            AppendEntriesResponse::Success
+        } else {
+            AppendEntriesResponse::PartialSuccess(stored)
+        }
     }
 }

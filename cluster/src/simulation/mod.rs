@@ -12,7 +12,7 @@
 //! `SIM_FROM=0 SIM_SEEDS=1000 cargo test --release -p cluster --lib every_seed -- --nocapture` plays more seeds; those from 1000 on split groups,
 //! those from 2000 on also move them between the hosts, those from 3000 on end with the promotion of a second site, and those from 4000
 //! on play only that, from 4900 on with a founder that fails. In those from 5000 on a host returns in another state, and then a second host fails.
-//! Those from 6000 on interrupt a split before the new group has a snapshot. In those from 7000 on a busy leader delays entries.
+//! Those from 6000 on interrupt a split before the new group has a snapshot. In those from 7000 on a busy leader defers commands.
 //! In those from 8500 on a host stays half alive.
 //! `RUST_LOG=cluster=info` adds the log of the nodes to the report of a failure.
 //!
@@ -81,7 +81,7 @@ const LAGS_FROM: u64 = 4_000;
 const LOST_FOUNDERS: Range<u64> = 4_900..5_000;
 /// These play one [`Return`] each, and have no other faults.
 const RETURNS: Range<u64> = 5_000..6_000;
-/// These have three founders, all kinds of faults, and many swaps that are not urgent everywhere.
+/// These have three founders, all kinds of faults, and many swaps, of which some are deferred.
 const BUSY: Range<u64> = 7_000..8_000;
 /// These stall disks and depose a leader while heartbeats flow.
 const HEARTBEATS: Range<u64> = 8_000..9_000;
@@ -196,7 +196,7 @@ fn a_half_alive_host_does_no_more_harm_than_a_dead_one() {
 }
 
 #[test]
-fn a_busy_leader_that_delays_entries_keeps_the_promises() {
+fn a_busy_leader_that_defers_commands_keeps_the_promises() {
     let (result, report) = play(BUSY.start, None);
 
     assert!(result.starts_with("ok"), "{report}");

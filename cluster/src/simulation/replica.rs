@@ -81,7 +81,7 @@ impl Replica {
     pub fn swap_large(&self) -> u64 {
         let mut random = SeededRandom::new(self.machine.now());
         let padding = [(); PADDING].map(|()| random.below(u64::MAX));
-        self.swap_with_padding(Urgency::Everywhere, &padding)
+        self.swap_with_padding(Urgency::Immediate, &padding)
     }
 
     fn swap_with_padding(&self, urgency: Urgency, padding: &[u64]) -> u64 {

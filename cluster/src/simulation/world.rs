@@ -1,7 +1,6 @@
 //! One run: founds a cluster, makes faults while clients swap, heals all faults, and checks that the cluster serves with all its data.
 
 mod absence;
-mod busy;
 mod first_snapshots;
 mod half_alive;
 mod heartbeats;
@@ -120,9 +119,6 @@ impl World {
             self.add_host();
             self.until_all_serve()?;
         }
-        if self.is_busy() {
-            self.check_follower_delay()?;
-        }
         let (end, mut next_fault) = (self.now + FAULTS, self.now);
         let longest_pause = self.random.between(1_500..6_000);
         while self.now < end {
@@ -170,7 +166,10 @@ impl World {
 
     fn step_with_clients(&mut self) -> Result<(), String> {
         if self.is_busy() && self.random.one_in(3) {
-            self.swap_with_any_urgency();
+            // Any swap may be deferred, because a wrong hint must break no promise.
+            let urgency = if self.random.one_in(2) { Urgency::Deferred } else { Urgency::Immediate };
+            let host = self.random.position(self.hosts.len());
+            self.swap_with(host, urgency);
         } else if self.random.one_in(if self.is_busy() { 50 } else { 10 }) {
             let host = self.random.position(self.hosts.len());
             self.swap_at(host);
@@ -372,13 +371,17 @@ impl World {
             .is_some_and(|node| node.topology.borrow().id_of(&name(host)).is_some())
     }
 
+    fn is_busy(&self) -> bool {
+        super::BUSY.contains(&self.seed)
+    }
+
     fn staying(&self) -> impl Iterator<Item = usize> + use<'_> {
         (0..self.hosts.len()).filter(|host| !self.removed.contains(host))
     }
 
     /// Returns the numbers of the swaps, one in each group.
     fn swap_at(&mut self, host: usize) -> Vec<u64> {
-        self.swap_with(host, Urgency::Everywhere)
+        self.swap_with(host, Urgency::Immediate)
     }
 
     fn swap_with(&mut self, host: usize, urgency: Urgency) -> Vec<u64> {
@@ -482,7 +485,6 @@ impl World {
                     super::PROMOTIONS_FROM.. => 40,
                     _ => 10,
                 },
-                follower_delay: busy::FOLLOWER_DELAY,
                 leaderless_wait: Duration::from_secs(1),
                 ..NodeLimits::default()
             },

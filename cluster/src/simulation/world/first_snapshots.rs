@@ -198,7 +198,7 @@ impl World {
             replicas.iter().find(|replica| replica.group.id() == group).ok_or("the host lacks the group")?;
         let until = self.now + time;
         while self.now < until {
-            self.hosts[host].enter(|| replica.swap(Urgency::Everywhere));
+            self.hosts[host].enter(|| replica.swap(Urgency::Immediate));
             self.run_until(self.now + SWAP_EVERY, World::step)?;
         }
         Ok(())

@@ -19,6 +19,7 @@ use crate::auth::{Authorisation, AuthorisationPriority, AuthorisationRequest, Ch
 use crate::exchange::{FromRouter, RoutedAnswer, ToRouter};
 use crate::features::quotas;
 use crate::jobs::{JobInput, RemoteService};
+use crate::server::deferral;
 use crate::shard::Level;
 use crate::{Agent, AgentOutput, LinkId, Now, Ticket};
 
@@ -168,7 +169,8 @@ impl Agent {
     fn submit(&mut self, shell: &mut impl Shell, ticket: Ticket, command: Bytes) {
         // Below this level the log must stay readable for builds whose rules this agent lacks. Without its Boot the agent does not serve.
         let may_propose = Level::new(self.env.level) >= Level::LOWEST;
-        if !may_propose || !shell.propose(ticket, command, self.urgency_of(ticket)) {
+        let urgency = deferral::urgency(&self.shard, self.outbox.pending.get(ticket));
+        if !may_propose || !shell.propose(ticket, command, urgency) {
             self.handle_failed(ticket, shell.now(self.applied()));
         }
     }

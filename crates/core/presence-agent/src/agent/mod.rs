@@ -25,7 +25,6 @@ mod splits;
 #[cfg(test)]
 pub(crate) mod testing;
 mod timers;
-mod urgency;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use placement::{NodeId, PresentityKey};
+use placement::PresentityKey;
 use presence::compositor::{Composed, View};
 use presence::package::{EventState, ListedWatcher, Package};
 use proto::v1;
@@ -125,11 +125,6 @@ impl Notifier {
             tenant: subscription.dialog.tenant().to_owned(),
         };
         live.map(state).collect()
-    }
-
-    /// Returns the owner of each list that has this presentity.
-    pub fn list_owners(&self, key: &PresentityKey) -> impl Iterator<Item = NodeId> {
-        self.lists.watchers().of(key).map(|(_, subscription, _)| subscription.owner)
     }
 
     /// Returns the live subscriptions with which a watcher watches a package of a presentity.

@@ -3,6 +3,7 @@
 //! Most requests of an office only extend the lifetime of a subscription, a binding or a publication. No watcher waits for such a
 //! refresh, and no later request depends on it.
 
+use placement::Urgency;
 use presence::entity_tag::EntityTag;
 use presence::registration::Binding;
 use presence::time::{Lifetime, Timestamp};
@@ -10,6 +11,7 @@ use proto::v1;
 use sip::control::PbxVouch;
 use sip::{Message, Name};
 
+use crate::context::pending::Waiting;
 use crate::requests::client_request::ClientRequest;
 use crate::requests::intent::Intent;
 use crate::requests::publish::PublishRequest;
@@ -20,8 +22,17 @@ use crate::shard::Shard;
 /// A record with less time left could expire while its refresh waits.
 const MIN_TIME_LEFT: Lifetime = Lifetime(2);
 
+/// Returns whether the command that `waiting` belongs to may wait. So may a report of deliveries, because no client waits for it.
+pub(crate) fn urgency(shard: &Shard, waiting: Option<&Waiting>) -> Urgency {
+    match waiting {
+        Some(Waiting::Commit { client, intent }) if may_wait(shard, client, intent) => Urgency::Deferred,
+        Some(Waiting::Delivered) => Urgency::Deferred,
+        _ => Urgency::Immediate,
+    }
+}
+
 /// Returns whether the request only refreshes a record of this replica. The result affects no outcome, so the replica may lag.
-pub(crate) fn may_wait(shard: &Shard, client: &ClientRequest, intent: &Intent) -> bool {
+fn may_wait(shard: &Shard, client: &ClientRequest, intent: &Intent) -> bool {
     let request = &client.request;
     let expires_at = match intent {
         Intent::Subscribe(subscribe) => refreshed_subscription(shard, request, subscribe),
