@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::exports::exported_types;
-use crate::imports::Imports;
+use crate::imports::{Imports, production_code};
 
 /// The layers from the lowest to the highest, each with its folders. A crate depends only on its own layer and on lower ones.
 const LAYERS: [&[&str]; 5] = [
@@ -264,6 +264,29 @@ fn each_external_library_is_used_in_one_place() {
                     || path.contains("/tests/"),
                 "{path} uses {library}; only {places} may"
             );
+        }
+    }
+}
+
+#[test]
+fn no_pause_is_doubled_by_hand() {
+    let doublings = [
+        "pause * 2",
+        "pause *= 2",
+        "wait * 2",
+        "retry * 2",
+        "2 * pause",
+        "2 * self.pause",
+        "2_u32.pow(",
+        "2u32.saturating_pow(",
+        "* (1 << ",
+    ];
+
+    for folder in crates() {
+        for (file, text) in texts(&root().join(&folder).join("src")) {
+            let code = production_code(&text);
+            let found = doublings.iter().find(|doubling| code.contains(**doubling));
+            assert_eq!(found, None, "{folder}/src/{file}: use limits::GrowingPause");
         }
     }
 }
