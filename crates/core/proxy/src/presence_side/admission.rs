@@ -57,6 +57,8 @@ impl PresenceSide {
             let spread = placement::hash(request.call_id().as_bytes()) % (wait + 1);
             let refusal = ProxyRefusal::Throttled(excess.reason(), Duration::from_secs(wait + spread));
             self.refuse(request, from, refusal, network);
+        } else {
+            network.note(ProxyEvent::Unanswered { request, cause: excess.reason() });
         }
         false
     }
@@ -130,7 +132,12 @@ impl PresenceSide {
 pub(crate) fn is_keep_alive(request: &Message) -> bool {
     let has_form = match request.method() {
         Method::Notify => {
-            request.event().is_ok_and(|event| event.is_some_and(|event| event.package == "keep-alive"))
+            // No RFC defines this event, so its spelling is the maker's choice.
+            request
+                .event()
+                .ok()
+                .flatten()
+                .is_some_and(|event| event.package.eq_ignore_ascii_case("keep-alive"))
         }
         Method::Other => request.method_text() == "PING",
         _ => false,

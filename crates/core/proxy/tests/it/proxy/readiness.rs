@@ -89,6 +89,7 @@ fn a_trusted_proxy_gets_retry_after_when_the_dispatcher_itself_is_full() {
 fn a_keep_alive_that_is_a_request_gets_200_and_reaches_no_manager() {
     for (method, event, is_keep_alive) in [
         ("NOTIFY", "keep-alive", true),
+        ("NOTIFY", "Keep-Alive;id=1", true),
         ("PING", "none", true),
         ("NOTIFY", "presence", false),
         ("PUBLISH", "keep-alive", false),
