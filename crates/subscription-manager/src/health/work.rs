@@ -11,6 +11,7 @@ use placement::NodeId;
 use presence_agent::auth::demo;
 use proto::v1::{Health, Work};
 use tokio::sync::watch;
+use tracing::debug;
 
 use crate::groups::api_link::{ApiLink, MemberApi};
 use crate::groups::documents;
@@ -28,6 +29,14 @@ use crate::wall_clock::now;
 #[derive(Default)]
 struct Gauges(BTreeMap<(String, String), (u64, u64)>);
 
+/// The health of billing, as the auth-adapters report it.
+#[derive(Default)]
+struct BillingHealth {
+    health: Health,
+    /// No adapter has answered the last call.
+    was_unanswered: bool,
+}
+
 const INTERVAL: Duration = Duration::from_secs(2);
 /// The name in metrics of all that was ordered through the API, so that tenants add no time series.
 const OF_TENANTS: &str = "(tenants)";
@@ -42,22 +51,14 @@ pub async fn collect(
     collected: watch::Sender<Vec<Work>>,
 ) {
     let mut gauges = Gauges::default();
-    let mut billing = Health::default();
+    let mut billing = BillingHealth::default();
     let mut clock = ClockHealth::default();
     let mut erasures = ErasureHealth::default();
     while let Ok(api) = link.api() {
         let time = api.clocks.wall_time();
         let mut all = vec![WorkKind::Clock.work("", clock.update(&api.clocks.report(), time))];
         if let Some(auth) = &api.auth {
-            match auth.billing_health().await {
-                Ok(health) => billing = Health { reaches_adapter: Some(true), ..health },
-                Err(reason) => {
-                    billing.failed(now(), reason);
-                    billing.billing = None;
-                    billing.reaches_adapter = Some(false);
-                }
-            }
-            all.push(WorkKind::Billing.work("", billing.clone()));
+            all.push(WorkKind::Billing.work("", billing.update(auth.billing_health().await, now())));
         }
         all.extend(certificate(api, &internal_tls));
         all.extend(catalogue(api));
@@ -167,6 +168,24 @@ async fn calendars(link: &ApiLink, api: &MemberApi) -> Vec<Work> {
     of_group.collect()
 }
 
+impl BillingHealth {
+    /// Takes the result of a call to the adapters, and returns the health. Only the second call in a row without an answer is a failure.
+    /// The first may have met this manager's own start or pause, and would accuse healthy adapters.
+    fn update(&mut self, answer: Result<Health, String>, now: u64) -> Health {
+        let was_unanswered = std::mem::replace(&mut self.was_unanswered, answer.is_err());
+        match answer {
+            Ok(health) => self.health = Health { reaches_adapter: Some(true), ..health },
+            Err(reason) if was_unanswered => {
+                self.health.failed(now, reason);
+                self.health.billing = None;
+                self.health.reaches_adapter = Some(false);
+            }
+            Err(reason) => debug!(reason, "Asking the auth-adapters again before billing counts as failing"),
+        }
+        self.health.clone()
+    }
+}
+
 impl Gauges {
     /// The managers of one process share the gauges, so only changes are written.
     fn show(&mut self, all: &[Work], now: u64) {
@@ -195,6 +214,18 @@ impl Gauges {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn billing_fails_from_the_second_call_in_a_row_that_no_adapter_answers() {
+        let mut billing = BillingHealth::default();
+
+        let failing = [false, true, false, false, true].map(|is_answered| {
+            let answer = is_answered.then(Health::default).ok_or(String::new());
+            billing.update(answer, 1_000).is_failing()
+        });
+
+        assert_eq!(failing, [false, false, false, true, false]);
+    }
 
     #[test]
     fn the_catalogue_lacks_a_majority_only_if_most_of_its_voters_do_not_answer() {

@@ -14,6 +14,7 @@ use tonic::{Code, Status};
 use tracing::debug;
 
 use super::AuthLink;
+use super::adapters::Adapter;
 
 /// The time for each piece of a list; longer than an adapter waits for billing.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(40);
@@ -107,11 +108,32 @@ impl AuthLink {
         domains: Vec<String>,
         max: usize,
     ) -> Result<ReceivedList, Status> {
-        let adapter = self.adapters.in_turn().into_iter().next();
-        let adapter = adapter.ok_or_else(|| Status::unavailable("no auth-adapter is known"))?;
-        let late = |_| Status::unavailable("the auth-adapter does not answer");
         let request =
             ListAccountsRequest { accounts: changed.iter().map(PresentityKey::uri).collect(), domains };
+        let mut failure = Status::unavailable("no auth-adapter is known");
+        for adapter in self.adapters.in_turn() {
+            match ReceivedList::read(&adapter, request.clone(), max).await {
+                // A status with a source was made by the client: the connection failed. The name of the adapters has the address of
+                // a lost host for a while, and the list would fail although other adapters work.
+                Err(status) if std::error::Error::source(&status).is_some() => {
+                    adapter.record_result(false);
+                    failure = status;
+                }
+                read => return read,
+            }
+        }
+        Err(failure)
+    }
+}
+
+impl ReceivedList {
+    async fn read(
+        adapter: &Adapter,
+        request: ListAccountsRequest,
+        max: usize,
+    ) -> Result<ReceivedList, Status> {
+        let is_for_all = request.accounts.is_empty();
+        let late = |_| Status::unavailable("the auth-adapter does not answer");
         let mut client = AccountListClient::new(adapter.channel.channel());
         let mut pieces =
             timeout(PIECE_TIMEOUT, client.list_accounts(request)).await.map_err(late)??.into_inner();
@@ -119,16 +141,14 @@ impl AuthLink {
         while let Some(piece) = timeout(PIECE_TIMEOUT, pieces.message()).await.map_err(late)?? {
             list.add(piece, max)?;
         }
-        if list.is_partial && changed.is_empty() {
+        if list.is_partial && is_for_all {
             return Err(Status::internal(
                 "billing has answered the request for all accounts with a partial list",
             ));
         }
         Ok(list)
     }
-}
 
-impl ReceivedList {
     fn has_whole_domains(&self) -> bool {
         self.is_partial && !self.may_lack_domains
     }

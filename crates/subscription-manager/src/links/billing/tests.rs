@@ -68,6 +68,21 @@ async fn a_request_is_answered_while_one_of_several_adapters_answers() {
 }
 
 #[tokio::test]
+async fn the_list_is_requested_from_the_next_adapter_after_a_failed_connection() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let urls = [closed, listener.local_addr().unwrap()].map(|address| format!("http://{address}"));
+    let server = tonic::transport::Server::builder().add_service(AuthServer::new(Fake::default()));
+    let server = tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
+    let link = AuthLink::new(&urls, LinkLimits::default(), 100, &tls::InternalTls::plain()).unwrap();
+
+    let accounts = link.accounts(100).await;
+
+    assert_eq!(accounts.expect("the second adapter answers"), None, "that adapter has no list");
+    server.abort();
+}
+
+#[tokio::test]
 async fn questions_of_the_background_wait_for_their_turn_and_leave_room_for_requests() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
