@@ -57,8 +57,6 @@ impl PresenceSide {
             let spread = placement::hash(request.call_id().as_bytes()) % (wait + 1);
             let refusal = ProxyRefusal::Throttled(excess.reason(), Duration::from_secs(wait + spread));
             self.refuse(request, from, refusal, network);
-        } else {
-            network.note(ProxyEvent::Unanswered { request, cause: excess.reason() });
         }
         false
     }
@@ -133,11 +131,8 @@ pub(crate) fn is_keep_alive(request: &Message) -> bool {
     let has_form = match request.method() {
         Method::Notify => {
             // No RFC defines this event, so its spelling is the maker's choice.
-            request
-                .event()
-                .ok()
-                .flatten()
-                .is_some_and(|event| event.package.eq_ignore_ascii_case("keep-alive"))
+            let event = request.event().ok().flatten();
+            event.is_some_and(|event| event.package.eq_ignore_ascii_case("keep-alive"))
         }
         Method::Other => request.method_text() == "PING",
         _ => false,
