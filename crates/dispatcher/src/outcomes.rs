@@ -19,6 +19,11 @@ pub fn recent(receiver: &Receiver) -> RequestOutcomes {
             failures.push(FailedRequests { server: server.clone(), domain, requests, seconds, is_silent });
         }
     }
+    for (proxy, lasted) in receiver.proxy.lock().failed_handshakes(receiver.now()) {
+        let server = RequestServer::Proxy(proxy.to_string());
+        let seconds = u32::try_from(lasted.as_secs()).unwrap_or(u32::MAX);
+        failures.push(FailedRequests { server, domain: None, requests: 0, seconds, is_silent: false });
+    }
     RequestOutcomes { failures, is_incomplete: false }
 }
 

@@ -36,6 +36,8 @@ pub enum RequestServer {
     Upstream(String),
     /// The PBX in the entry of a domain.
     Pbx,
+    /// The trusted proxy with this address gets no NOTIFYs, because its TLS handshakes fail.
+    Proxy(String),
 }
 
 impl FailedRequests {
@@ -103,14 +105,17 @@ impl RequestServer {
             RequestServer::Managers => "managers".to_owned(),
             RequestServer::Upstream(name) => format!("upstream:{name}"),
             RequestServer::Pbx => "pbx".to_owned(),
+            RequestServer::Proxy(address) => format!("proxy:{address}"),
         }
     }
 
     fn named(name: &str) -> Option<RequestServer> {
-        match name {
-            "managers" => Some(RequestServer::Managers),
-            "pbx" => Some(RequestServer::Pbx),
-            _ => Some(RequestServer::Upstream(name.strip_prefix("upstream:")?.to_owned())),
+        match name.split_once(':').unwrap_or((name, "")) {
+            ("managers", _) => Some(RequestServer::Managers),
+            ("pbx", _) => Some(RequestServer::Pbx),
+            ("upstream", name) => Some(RequestServer::Upstream(name.to_owned())),
+            ("proxy", address) => Some(RequestServer::Proxy(address.to_owned())),
+            _ => None,
         }
     }
 }

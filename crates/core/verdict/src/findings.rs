@@ -115,6 +115,7 @@ kinds! {
     StandbyBehind "standby_behind" Fault,
     DispatcherDown "dispatcher_down" Fault,
     AddressUnserved "address_unserved" Fault,
+    ProxyTlsFailing "proxy_tls_failing" Fault,
     DispatcherCutOff "dispatcher_cut_off" Fault,
     ApiServerDown "api_server_down" Fault,
     ClockWrong "clock_wrong" Fault,

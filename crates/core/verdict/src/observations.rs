@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use proto::v1::BillingLoad;
 
+use crate::failed_requests::RequestServer;
 use crate::findings::ServicePart;
 use crate::register::ProcessSighting;
 
@@ -150,7 +151,7 @@ pub enum WorkArea {
 }
 
 impl Observations {
-    /// Replaces the addresses of dispatchers, listeners and API servers by numbers, for a reader who is no operator.
+    /// Replaces the addresses of dispatchers, listeners, proxies and API servers by numbers, for a reader who is no operator.
     pub fn hide_addresses(&mut self) {
         let mut numbers = BTreeMap::<String, usize>::new();
         for report in self.members.iter_mut().filter_map(|member| member.report.as_mut()) {
@@ -163,6 +164,11 @@ impl Observations {
                     .chain(&mut contact.configured_listeners);
                 for address in std::iter::once(&mut contact.name).chain(listeners) {
                     *address = numbered(&mut numbers, address);
+                }
+                for failed in contact.outcomes.iter_mut().flat_map(|outcomes| &mut outcomes.failures) {
+                    if let RequestServer::Proxy(address) = &mut failed.server {
+                        *address = numbered(&mut numbers, address);
+                    }
                 }
             }
             for (address, _) in report.groups.iter_mut().flat_map(|group| &mut group.subscribed_listeners) {

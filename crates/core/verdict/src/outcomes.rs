@@ -32,7 +32,8 @@ pub(crate) fn judge(observations: &Observations, groups: &[GroupState<'_>], verd
     let mut findings: Vec<_> = by_server.into_iter().map(|(server, all)| of_server(server, &all)).collect();
     findings.extend(observations.serving_site().filter_map(|member| overdue_notify(member, groups)));
     findings.extend(closed_flows(observations));
-    if findings.iter().any(|finding| finding.kind.is_outage()) {
+    if findings.iter().any(|finding| finding.kind.is_outage() || finding.kind == FindingKind::ProxyTlsFailing)
+    {
         verdict.served = verdict.served.min(PhonesServed::Partly);
     }
     verdict.findings.extend(findings);
@@ -84,6 +85,13 @@ fn of_server(server: &RequestServer, reports: &[(&str, &FailedRequests)]) -> Fin
                 "`vedette ctl pbx check DOMAIN` tries each part of a PBX.",
             )
         }
+        RequestServer::Proxy(address) => FindingKind::ProxyTlsFailing.at(
+            ServicePart::Cluster,
+            format!(
+                "TLS to the trusted proxy {address} fails, so lamps behind it show old states. Seen by dispatcher {dispatchers}."
+            ),
+            "Its certificate must name the host in its Record-Route, and be signed by `dispatcher.upstream_ca`. The dispatcher's log has the error.",
+        ),
     }
 }
 

@@ -125,6 +125,7 @@ impl TenantHealths {
                 let text = format!("The PBX of {domain} {state}, so its phones cannot register or call.");
                 (TenantFindingKind::PbxFailing, text, CHECK_PBX)
             }
+            RequestServer::Proxy(_) => return,
         };
         self.add(kind.at(domain, text, remedy));
     }

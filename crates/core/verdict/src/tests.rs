@@ -424,6 +424,23 @@ fn a_silent_upstream_is_an_outage_once_a_phone_has_needed_it() {
 }
 
 #[test]
+fn a_trusted_proxy_whose_handshakes_fail_is_a_fault_and_only_the_operator_gets_its_address() {
+    let sent = RequestOutcomes {
+        failures: vec![failed(RequestServer::Proxy("[2001:db8::5]:5061".into()), None)],
+        is_incomplete: false,
+    };
+    let mut received = RequestOutcomes::of_header(sent.header().as_bytes()).unwrap();
+    let mut observed = with_failure(received.failures.remove(0));
+    let verdict = judge(&observed);
+
+    observed.hide_addresses();
+
+    assert_eq!((verdict.served, verdict.is_well()), (PhonesServed::Partly, false));
+    assert!(verdict.findings[0].text.contains("[2001:db8::5]:5061"));
+    assert!(!format!("{:?}", judge(&observed)).contains("2001:db8"));
+}
+
+#[test]
 fn the_pbx_of_a_tenant_is_a_warning_that_only_the_operator_gets() {
     let mut observed = with_failure(failed(RequestServer::Pbx, Some("acme.test")));
     let verdict = judge(&observed);

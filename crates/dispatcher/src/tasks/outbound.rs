@@ -133,11 +133,13 @@ async fn secure(
         .into_iter()
         .filter_map(|position| receiver.upstreams.get(position))
         .find(|upstream| upstream.config.tls.is_some() && host.is_none_or(|host| host == upstream.name()));
-    match (upstream, host.zip(receiver.config.pbx_tls.as_ref())) {
+    let secured = match (upstream, host.zip(receiver.config.pbx_tls.as_ref())) {
         (Some(upstream), _) => upstream.secure(socket).await,
         (None, Some((host, tls))) => tls.open(socket, host, tls::Protocol::Sip).await,
         (None, None) => Err(io::Error::other("no CA is trusted; set `dispatcher.upstream_ca`")),
-    }
+    };
+    receiver.proxy.lock().record_handshake(remote, secured.is_err(), receiver.now());
+    secured
 }
 
 #[cfg(test)]

@@ -3,9 +3,11 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
 
 use bytes::Bytes;
 use ipnet::IpNet;
+use limits::Cache;
 use sip::control::{DispatcherWays, ProxyConnection, TrustedNetwork};
 use sip::remote::RemoteServer;
 use sip::{FlowToken, Instant, Message, Method, Name, Transport, Uri};
@@ -26,6 +28,8 @@ pub(super) struct ProxyConnections {
     /// The highest number that `open` has had.
     newest: u64,
     trusted: Vec<TrustedNetwork>,
+    /// The proxies to which this dispatcher has connected over TLS, each with the first and the last of its failed handshakes in a row.
+    handshakes: Cache<SocketAddr, Option<(Instant, Instant)>>,
 }
 
 struct Open {
@@ -35,9 +39,17 @@ struct Open {
     has_stood_in: bool,
 }
 
+/// Proxies in [`ProxyConnections::handshakes`]. Beyond that the status names only the latest.
+const MAX_HANDSHAKES: usize = 32;
+/// Handshakes that fail for a shorter time do no lasting harm: the proxy has connected by itself, maybe to another dispatcher.
+const MIN_HANDSHAKE_FAILURE: Duration = Duration::from_secs(6);
+/// Longer than the longest pause between two retries of a NOTIFY (32 s). Otherwise the finding would come and go.
+const HANDSHAKE_REMEMBERED: Duration = Duration::from_secs(35);
+
 impl ProxyConnections {
     pub fn new(trusted_peers: &[IpNet]) -> ProxyConnections {
-        ProxyConnections { open: BTreeMap::new(), newest: 0, trusted: networks(trusted_peers) }
+        let handshakes = Cache::new(MAX_HANDSHAKES);
+        ProxyConnections { open: BTreeMap::new(), newest: 0, trusted: networks(trusted_peers), handshakes }
     }
 
     pub fn set_trusted_peers(&mut self, trusted_peers: &[IpNet]) {
@@ -87,10 +99,32 @@ impl PresenceSide {
         }
     }
 
+    /// Records the result of a TLS handshake with a server, if that server is a trusted proxy.
+    pub fn record_handshake(&mut self, server: SocketAddr, has_failed: bool, now: Instant) {
+        let Some(failures) = self.proxies.handshakes.get(&server) else { return };
+        let recent = failures.filter(|(_, last)| now < *last + HANDSHAKE_REMEMBERED);
+        let first = recent.map_or(now, |(first, _)| first);
+        *failures = has_failed.then_some((first, now));
+    }
+
+    /// Returns the trusted proxies whose NOTIFYs wait because each TLS handshake fails, and for how long the handshakes have failed.
+    pub fn failed_handshakes(&self, now: Instant) -> Vec<(SocketAddr, Duration)> {
+        let mut failed = Vec::new();
+        for (proxy, failures) in self.proxies.handshakes.range(..) {
+            let Some((first, last)) = *failures else { continue };
+            let is_connected =
+                self.proxies.open.range((proxy.ip(), 0)..=(proxy.ip(), u64::MAX)).next().is_some();
+            if last - first >= MIN_HANDSHAKE_FAILURE && now < last + HANDSHAKE_REMEMBERED && !is_connected {
+                failed.push((*proxy, last - first));
+            }
+        }
+        failed
+    }
+
     /// Returns the report for the next ping. `first_connection` is the lowest number that a connection of this process can have.
     pub fn ways(&self, first_connection: u64) -> DispatcherWays {
         const MAX: usize = DispatcherWays::MAX_ENTRIES;
-        let ProxyConnections { open, newest, trusted } = &self.proxies;
+        let ProxyConnections { open, newest, trusted, .. } = &self.proxies;
         let listeners = (0..self.local.listeners()).map(|listener| self.local.listener_address(listener));
         DispatcherWays {
             listeners: listeners.take(MAX).collect(),
@@ -154,6 +188,7 @@ impl PresenceSide {
             // A certificate has an IPv6 address without the brackets of a URI.
             let host = route.host.trim_matches(['[', ']']).to_owned();
             let server = RemoteServer { transport: Transport::Tls, address, host };
+            self.proxies.handshakes.get_or_default(address);
             network.request_remote(ended.listener, &server, edited)
         } else {
             network.request_phone_over_tcp(address, edited)

@@ -70,6 +70,16 @@ impl Proxy {
         self.presence.ways(first_connection)
     }
 
+    /// Records the result of a TLS handshake with a server to which this dispatcher has connected.
+    pub fn record_handshake(&mut self, server: SocketAddr, has_failed: bool, now: Instant) {
+        self.presence.record_handshake(server, has_failed, now);
+    }
+
+    /// Returns the trusted proxies with which TLS handshakes keep failing, each with the duration of that.
+    pub fn failed_handshakes(&self, now: Instant) -> Vec<(SocketAddr, Duration)> {
+        self.presence.failed_handshakes(now)
+    }
+
     /// Returns whether to reset a connection on which data has just arrived, while TCP waits for `wait` before it repeats what the phone has
     /// missed. The data shows that the line is back, but TCP ignores that, and every later message waits too. A new connection is faster.
     pub fn should_reset(&self, flow: &Flow, wait: Duration) -> bool {

@@ -108,6 +108,33 @@ fn without_a_connection_a_trusted_proxy_is_connected_to_at_its_source_address_by
 }
 
 #[test]
+fn a_proxy_is_reported_while_its_handshakes_keep_failing_and_it_has_no_connection() {
+    let (edge, pbx) = (address("10.1.0.5:5070"), address("10.1.0.6:5061"));
+    let after = |handshakes: &[(u64, bool)]| {
+        let mut proxy = trusting_proxy(true);
+        opened(&mut proxy, OVER_TLS);
+        for (time, has_failed) in handshakes {
+            proxy.record_handshake(edge, *has_failed, sip::Instant(*time));
+            proxy.record_handshake(pbx, *has_failed, sip::Instant(*time));
+        }
+        proxy
+    };
+    let reported = |proxy: &Proxy, time| -> Vec<_> {
+        proxy.failed_handshakes(sip::Instant(time)).into_iter().map(|(proxy, _)| proxy).collect()
+    };
+
+    let mut failing = after(&[(0, true), (7_000, true)]);
+
+    assert_eq!(reported(&failing, 39_000), [edge], "until the next retry");
+    assert_eq!(reported(&failing, 42_000), [], "no NOTIFY waits");
+    assert_eq!(reported(&after(&[(0, true), (3_000, true)]), 10_000), [], "a short failure");
+    assert_eq!(reported(&after(&[(0, true), (60_000, true)]), 60_000), [], "two short failures");
+    assert_eq!(reported(&after(&[(0, true), (7_000, true), (15_000, false)]), 15_000), [], "mended");
+    connect(&mut failing, EDGE, "10.1.0.5:5070", 8);
+    assert_eq!(reported(&failing, 8_000), [], "the proxy has connected");
+}
+
+#[test]
 fn a_request_that_names_an_untrusted_address_opens_no_connection() {
     let untrusted = "<sip:198.51.100.7:5070;lr>";
 
