@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use placement::{Slot, Topology, host_port};
+use placement::{Slot, Topology, host_port, timeouts};
 
+use crate::leadership::timings::RaftTimings;
 use crate::secrets::Keys;
 
 #[derive(Clone, Debug)]
@@ -65,7 +66,7 @@ pub struct Levels {
 }
 
 /// How long a node waits for an answer from the other site. A new connection with TLS takes three round trips of up to 300 ms.
-pub(crate) const FAR_WAIT: Duration = Duration::from_millis(1_500);
+pub const FAR_WAIT: Duration = Duration::from_millis(1_500);
 
 /// The highest level that this build supports: it can read the entries of this level in all logs.
 pub const LEVEL: u32 = 6;
@@ -204,35 +205,6 @@ pub(crate) fn is_name(text: &str) -> bool {
     !text.is_empty() && text.len() <= MAX_NAME && text.chars().all(plain)
 }
 
-/// Timings of elections and leases.
-///
-/// A follower without messages from a leader asks the other voters for a pre-vote after a random time between
-/// `election_min` and `election_max`.
-///
-/// For `lease` after the last message of a leader a voter grants no vote to another node, and for the same time
-/// owners may rely on a majority's acknowledgement. It is shorter than `election_min`, so that the other voters are
-/// free to vote when they are asked.
-#[derive(Clone, Debug)]
-pub struct RaftTimings {
-    pub heartbeat: Duration,
-    pub lease: Duration,
-    pub election_min: Duration,
-    pub election_max: Duration,
-    /// A group whose members are healthy for this time is transferred to its preferred leader.
-    pub settle: Duration,
-    /// A leaving member keeps its vote for this time, while others take over what it serves. The former replica of one group has half of it.
-    pub leave_grace: Duration,
-}
-
-/// A lease must last over two heartbeats, since the leader's last message may be that old, and end before an
-/// election.
-#[derive(Debug, thiserror::Error)]
-#[error(
-    "the timings do not fit: 0 < 2 x heartbeat ({:?}) < lease ({:?}) < election_min ({:?}) < election_max ({:?}) must hold",
-    .0.heartbeat, .0.lease, .0.election_min, .0.election_max
-)]
-pub struct BadTimings(RaftTimings);
-
 /// Limit of a value in the store; see `raft/log_files.rs`.
 pub(crate) const MAX_ENTRY_BYTES: usize = 60 * 1024;
 /// Bytes of the commands in one entry before compression. Must never be lowered: logs hold entries of this size.
@@ -273,42 +245,6 @@ pub struct NodeLimits {
     pub standby_bytes: usize,
 }
 
-impl Default for RaftTimings {
-    fn default() -> Self {
-        RaftTimings {
-            heartbeat: Duration::from_millis(100),
-            lease: Duration::from_millis(450),
-            election_min: Duration::from_millis(500),
-            election_max: Duration::from_millis(750),
-            settle: Duration::from_secs(10),
-            leave_grace: Duration::from_secs(5),
-        }
-    }
-}
-
-impl RaftTimings {
-    pub(crate) fn check(&self) -> Result<(), BadTimings> {
-        let RaftTimings { heartbeat, lease, election_min, election_max, .. } = *self;
-        // openraft counts in milliseconds.
-        let some = heartbeat >= Duration::from_millis(1);
-        if some && 2 * heartbeat < lease && lease < election_min && election_min < election_max {
-            Ok(())
-        } else {
-            Err(BadTimings(self.clone()))
-        }
-    }
-
-    /// Returns the time after which the answer to an append is late: it hardly extends the lease.
-    pub(crate) fn late_answer(&self) -> Duration {
-        self.lease - self.heartbeat / 2
-    }
-
-    /// Returns how long pre-votes are valid, and how long a candidate is left undisturbed.
-    pub(crate) fn answer_wait(&self) -> Duration {
-        2 * self.heartbeat
-    }
-}
-
 impl Default for Spread {
     fn default() -> Self {
         Spread {
@@ -337,7 +273,7 @@ impl Default for NodeLimits {
             entry_bytes: MAX_ENTRY_BYTES,
             entries_in_flight: 1,
             gather: Duration::from_millis(3),
-            leaderless_wait: Duration::from_secs(3),
+            leaderless_wait: timeouts::LEADER_WAIT,
             give_up: Duration::from_secs(32),
             repropose_after: Duration::from_secs(4),
             snapshot_every: 10_000,
@@ -401,22 +337,6 @@ mod tests {
             levels: Levels::default(),
             spread: Default::default(),
             site: String::new(),
-        }
-    }
-
-    #[test]
-    fn a_lease_that_does_not_end_before_an_election_is_refused() {
-        let timings = RaftTimings::default();
-        assert!(timings.check().is_ok());
-
-        let long = RaftTimings { lease: timings.election_min, ..timings.clone() };
-        let short = RaftTimings { lease: 2 * timings.heartbeat, ..timings.clone() };
-        let turned = RaftTimings { election_max: timings.election_min, ..timings.clone() };
-        let still = RaftTimings { heartbeat: Duration::ZERO, ..timings };
-
-        for timings in [long, short, turned, still] {
-            let refused = timings.check().unwrap_err().to_string();
-            assert!(refused.contains("lease"), "{refused}");
         }
     }
 }

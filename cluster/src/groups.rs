@@ -16,7 +16,7 @@ pub mod store;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use placement::{GroupId, NodeId, Urgency};
@@ -151,8 +151,12 @@ impl Group {
             && state.leads_with_lease(term)
     }
 
-    /// Returns `None` unless this node leads. Take from a member what it owns only after it was silent for longer
-    /// than a lease.
+    /// Returns for how long after this node has applied an entry another node may still have a lease without that entry.
+    pub fn lease_length(&self) -> Duration {
+        self.raft.leader_state().lease_length()
+    }
+
+    /// Returns `None` unless this node leads. Take from a member what it owns only when its lease has `Ended`.
     pub fn leading(&self) -> Option<Leading> {
         self.raft.leader_state().leading()
     }

@@ -53,8 +53,7 @@ pub use backup::restore::{Founded, Founder, GroupStart, RestorePurpose, restore,
 pub use backup::take::{BackupInProgress, BackupOrder, BackupRepeats, Backups};
 pub use clocks::Stamp;
 pub use config::{
-    BadNodeConfig, BadTimings, Declared, DeclaredMember, LEVEL, Levels, NodeConfig, NodeLimits, RaftTimings,
-    Spread,
+    BadNodeConfig, Declared, DeclaredMember, FAR_WAIT, LEVEL, Levels, NodeConfig, NodeLimits, Spread,
 };
 pub use control::clock_comparison::{ClockReport, Clocks, NotConfirmed};
 pub use control::hold::NotReleased;
@@ -70,6 +69,7 @@ pub use events::{
 };
 pub use groups::Group;
 pub use leadership::leader_state::Leading;
+pub use leadership::timings::RaftTimings;
 pub use membership::bootstrap::StartRefusal;
 pub use membership::data_folder::{
     BACKUP_HEALTH, HISTORY_FOLDER, RESTORE_MARK, empty_folder, has_interrupted_restore, holds_a_drill,

@@ -119,7 +119,7 @@ impl Node {
             groups: groups.clone(),
             read: read.clone(),
             leave_grace: config.timings.leave_grace,
-            lease: config.timings.lease,
+            lease: config.timings.lease(),
         };
         let led = groups.clone();
         tasks.spawn(

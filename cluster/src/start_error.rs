@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use placement::GroupId;
 
 use crate::atomic_file::FileError;
-use crate::config::{BadNodeConfig, BadTimings};
+use crate::config::BadNodeConfig;
 use crate::machine;
 use crate::membership::bootstrap::StartRefusal;
 use crate::membership::data_folder::IdentityError;
@@ -17,8 +17,6 @@ use crate::snapshots::format::SnapshotError;
 pub enum StartError {
     #[error(transparent)]
     Config(#[from] BadNodeConfig),
-    #[error(transparent)]
-    Timings(#[from] BadTimings),
     #[error(transparent)]
     Identity(#[from] IdentityError),
     #[error(transparent)]
@@ -51,7 +49,6 @@ impl StartError {
             | StartError::Snapshot(SnapshotError::Io { error, .. }) => is_damage(error),
             StartError::Log { .. } => true,
             StartError::Config(_)
-            | StartError::Timings(_)
             | StartError::Refused(_)
             | StartError::Snapshot(SnapshotError::AnotherVersion { .. })
             | StartError::Identity(_)

@@ -3,10 +3,9 @@
 
 use std::fmt::Write;
 use std::path::Path;
-use std::time::Duration;
 
 use bytes::Bytes;
-use placement::{NodeId, PresentityKey, Urgency};
+use placement::{MemberLease, NodeId, PresentityKey, Urgency};
 use presence::time::Timestamp;
 use presence_agent::auth::{
     Authorisation, AuthorisationPriority, AuthorisationRequest, Invalidated, Proof, Subject,
@@ -205,7 +204,10 @@ impl Harness {
                 node: NodeId(at as u64 + 1),
                 incarnation: 1,
                 rank: NodeId(at as u64 + 1),
-                lasted: manager.paused_at.map_or(Duration::ZERO, |since| self.now.monotonic - since),
+                lease: match manager.paused_at {
+                    Some(since) if since < self.now.monotonic => MemberLease::Ended,
+                    _ => MemberLease::Renewed,
+                },
             })
             .collect();
         let leading = LeaderView { term: 1, silences: &silences, withdrawn: &[] };

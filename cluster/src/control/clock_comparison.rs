@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use placement::GroupId;
+use placement::{GroupId, timeouts};
 use tokio::time::Instant;
 
 use crate::clocks::{MINUTE, SharedClock, Stamp, TOLERANCE, TWO_CLOCKS_LEVEL};
@@ -50,8 +50,8 @@ pub enum NotConfirmed {
 const COMPARE_EVERY: Duration = Duration::from_secs(3);
 /// An operator may read the time from a watch.
 const OPERATOR_TOLERANCE: u64 = 5 * MINUTE;
-/// For the entries with a confirmed time. The HTTP request waits 5 s in all.
-const COMMIT_WAIT: Duration = Duration::from_secs(2);
+/// For the entries with a confirmed time.
+const COMMIT_WAIT: Duration = timeouts::below(Duration::from_secs(2), timeouts::CLUSTER_CALL);
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
 impl Clocks {

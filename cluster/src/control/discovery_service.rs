@@ -12,7 +12,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use placement::topology::{Member, MembersVersion, TopologyChange};
-use placement::{ClusterId, NodeId, Topology, host_port};
+use placement::{ClusterId, NodeId, Topology, host_port, timeouts};
 use proto::v1::{self, DirectoryRecord, HelloRequest, JoinRequest};
 use rpc::v1::membership_server::{Membership, MembershipServer};
 use tokio::sync::Semaphore;
@@ -21,6 +21,7 @@ use tracing::info;
 
 use crate::control::keeper::{self, ChangeOutcome};
 use crate::control::members::Members;
+use crate::membership::discovery_client::ADMISSION_WAIT;
 use crate::membership::local_node::LocalNode;
 use crate::membership::member_changes::member_to_replace;
 use crate::membership::node_info::introduce;
@@ -109,7 +110,7 @@ impl Membership for DiscoveryService {
     }
 }
 
-const COMMIT_WAIT: Duration = Duration::from_secs(5);
+const COMMIT_WAIT: Duration = timeouts::below(Duration::from_secs(5), ADMISSION_WAIT);
 
 impl Members {
     /// Admits the node. Returns the committed topology that lists the node.

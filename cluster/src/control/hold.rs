@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
-use placement::ClusterHold;
 use placement::topology::TopologyChange;
+use placement::{ClusterHold, timeouts};
 
 use crate::control::keeper::{self, ChangeOutcome};
 use crate::control::members::Members;
 
-/// The HTTP request waits 5 s in all.
-const COMMIT_WAIT: Duration = Duration::from_secs(3);
+const COMMIT_WAIT: Duration = timeouts::below(Duration::from_secs(3), timeouts::CLUSTER_CALL);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotReleased {

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use placement::topology::{ChangeRefused, TopologyChange};
-use placement::{NodeId, Topology, secrets};
+use placement::{NodeId, Topology, secrets, timeouts};
 use prost::Message;
 use proto::v1::DirectoryRecord;
 use tokio::sync::{mpsc, oneshot};
@@ -27,6 +27,8 @@ use crate::start_error::blocking;
 use crate::topology::{copy, wire};
 
 const TICK: Duration = Duration::from_millis(100);
+/// For the commit of a change, and again for the new topology. A third of the caller's time is left for the checks before them.
+pub const COMMIT_WAIT: Duration = timeouts::CLUSTER_CALL.checked_div(3).expect("3 is not zero");
 /// Changes that wait for the keeper.
 const REQUESTS: usize = 16;
 /// Positions per log entry, one for each of its commands; the same in all groups.

@@ -75,8 +75,6 @@ pub enum MemberState {
     Leaving,
 }
 
-/// For the commit of a change. The HTTP request waits 5 s in all.
-const COMMIT_WAIT: Duration = Duration::from_millis(1500);
 /// Attempts when the members change in between. Of changes that are asked for together, one succeeds in each round.
 const TRIES: u32 = 16;
 /// Interval at which a leaving member asks whether it was removed.
@@ -215,7 +213,7 @@ impl Members {
         for _ in 0..TRIES {
             let topology = self.local.topology();
             let Some(change) = decide(&topology, name, action, missing)? else { return Ok(()) };
-            let result = match keeper::commit(&self.requests, change, COMMIT_WAIT).await {
+            let result = match keeper::commit(&self.requests, change, keeper::COMMIT_WAIT).await {
                 ChangeOutcome::Committed(Err(ChangeRefused::LastMember)) => {
                     return Err(NotChanged::Last(name.to_owned()));
                 }
@@ -225,7 +223,7 @@ impl Members {
             // This change, or the one that came first, is published a moment after the commit. The next attempt or request must see it.
             let mut published = self.local.watch_topology();
             let changed = published.wait_for(|now| now.version > topology.version);
-            let is_published = tokio::time::timeout(COMMIT_WAIT, changed).await.is_ok();
+            let is_published = tokio::time::timeout(keeper::COMMIT_WAIT, changed).await.is_ok();
             if result.is_ok() {
                 info!(name, ?action, "Changed a member");
                 return Ok(());
@@ -291,7 +289,7 @@ impl Members {
             let seen = MembersVersion(topology.members_version);
             let name = topology.name_of(node);
             let change = TopologyChange::MemberRemoved { seen, node };
-            match keeper::commit(&self.requests, change, COMMIT_WAIT).await {
+            match keeper::commit(&self.requests, change, keeper::COMMIT_WAIT).await {
                 ChangeOutcome::Committed(Ok(())) => info!(name, id = %node, "A member has left the cluster"),
                 _ => debug!(name, "The removal of a member is not committed yet"),
             }

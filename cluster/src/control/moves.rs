@@ -25,7 +25,6 @@ use crate::groups::Group;
 use crate::metrics::{GROUPS_MOVING, SLOTS_HELD};
 
 const LOOK_EVERY: Duration = Duration::from_millis(200);
-const COMMIT_WAIT: Duration = Duration::from_millis(1500);
 /// A member without a message for this time gets no copy.
 const SILENT: Duration = Duration::from_secs(1);
 
@@ -164,7 +163,7 @@ impl Moves {
 
     async fn commit(&self, change: TopologyChange) -> bool {
         matches!(
-            keeper::commit(&self.splits.requests, change, COMMIT_WAIT).await,
+            keeper::commit(&self.splits.requests, change, keeper::COMMIT_WAIT).await,
             ChangeOutcome::Committed(Ok(()))
         )
     }

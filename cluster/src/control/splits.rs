@@ -23,8 +23,6 @@ use crate::groups::open_groups::OpenGroups;
 use crate::membership::local_node::LocalNode;
 
 const LOOK_EVERY: Duration = Duration::from_millis(200);
-/// For the commit of a change. The HTTP request waits 5 s in all.
-const COMMIT_WAIT: Duration = Duration::from_millis(1500);
 
 /// Splits the groups of the cluster.
 #[derive(Clone)]
@@ -65,14 +63,14 @@ impl Splits {
         topology.check_split(&split)?;
         let group = split.parent;
         let child = split.child;
-        match keeper::commit(&self.requests, TopologyChange::SplitBegun(split), COMMIT_WAIT).await {
+        match keeper::commit(&self.requests, TopologyChange::SplitBegun(split), keeper::COMMIT_WAIT).await {
             ChangeOutcome::Committed(outcome) => outcome?,
             ChangeOutcome::Unknown => return Err(NotSplit::NotCommitted),
         }
         info!(%group, %child, "A split has begun");
         // The caller's next request must see it.
         let mut published = self.local.watch_topology();
-        let _ = timeout(COMMIT_WAIT, published.wait_for(|now| now.version > topology.version)).await;
+        let _ = timeout(keeper::COMMIT_WAIT, published.wait_for(|now| now.version > topology.version)).await;
         Ok(())
     }
 
@@ -94,8 +92,11 @@ impl Splits {
                 queue.split(split).await;
             }
             if self.groups.get(split.child).is_some_and(|child| child.is_leader() && child.has_committed()) {
-                let ended =
-                    keeper::commit(&self.requests, TopologyChange::SplitEnded(split.child), COMMIT_WAIT);
+                let ended = keeper::commit(
+                    &self.requests,
+                    TopologyChange::SplitEnded(split.child),
+                    keeper::COMMIT_WAIT,
+                );
                 if matches!(ended.await, ChangeOutcome::Committed(Ok(()))) {
                     info!(group = %split.parent, child = %split.child, "A split has ended");
                 }

@@ -24,8 +24,6 @@ use crate::membership::node_info::answer_by;
 use crate::membership::reconfiguration::{GroupMembers, MemberStep};
 use crate::raft::group::RaftGroup;
 
-/// The HTTP request waits 5 s in all.
-const COMMIT_WAIT: Duration = Duration::from_millis(1_500);
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 const STEP_PAUSE: Duration = Duration::from_millis(50);
 /// The records that a manager of the new site may lack when it gets its vote: about one append.
@@ -73,7 +71,7 @@ impl Members {
         self.check_standby_clocks(&topology)?;
 
         let change = TopologyChange::SwitchoverBegun { version: topology.version };
-        match keeper::commit(&self.requests, change, COMMIT_WAIT).await {
+        match keeper::commit(&self.requests, change, keeper::COMMIT_WAIT).await {
             ChangeOutcome::Committed(Err(ChangeRefused::Overtaken)) => return Err(NotSwitched::Overtaken),
             ChangeOutcome::Committed(result) => result?,
             ChangeOutcome::Unknown => return Err(NotSwitched::NotCommitted),
@@ -81,7 +79,7 @@ impl Members {
         info!(site, "A switchover of the sites has begun");
         // The caller's next request should see the change. The switchover goes on in any case.
         let mut published = self.local.watch_topology();
-        let _ = timeout(COMMIT_WAIT, published.wait_for(|now| now.version > topology.version)).await;
+        let _ = timeout(keeper::COMMIT_WAIT, published.wait_for(|now| now.version > topology.version)).await;
         Ok(())
     }
 
@@ -110,7 +108,7 @@ impl Members {
                 continue;
             }
             let change = TopologyChange::SwitchoverEnded { seen: MembersVersion(version) };
-            match keeper::commit(&self.requests, change, COMMIT_WAIT).await {
+            match keeper::commit(&self.requests, change, keeper::COMMIT_WAIT).await {
                 ChangeOutcome::Committed(Ok(())) => info!("The switchover has ended: this site serves"),
                 _ => debug!("The end of the switchover is not committed yet"),
             }

@@ -70,8 +70,6 @@ struct Trial {
     since: Option<Instant>,
 }
 
-/// For the commit, and again for the new topology. The HTTP request waits 5 s in all.
-const COMMIT_WAIT: Duration = Duration::from_millis(1500);
 /// For so long `finish` asks the members again after a change of the topology.
 const REPEAT_FOR: Duration = Duration::from_millis(1500);
 /// Interval at which the members are asked during a trial period.
@@ -160,7 +158,7 @@ impl Upgrade {
 
     async fn raise(&self, status: &UpgradeStatus, level: u32) -> Result<u32, NotRaised> {
         let change = TopologyChange::LevelRaised { version: status.version, level };
-        match keeper::commit(&self.requests, change, COMMIT_WAIT).await {
+        match keeper::commit(&self.requests, change, keeper::COMMIT_WAIT).await {
             ChangeOutcome::Committed(Ok(())) => {}
             ChangeOutcome::Committed(Err(ChangeRefused::Overtaken)) => return Err(NotRaised::Overtaken),
             _ => return Err(NotRaised::NotCommitted),
@@ -168,7 +166,7 @@ impl Upgrade {
         // The topology is published a moment after the commit.
         let mut topology = self.local.watch_topology();
         let raised = topology.wait_for(|topology| topology.level >= level);
-        match tokio::time::timeout(COMMIT_WAIT, raised).await {
+        match tokio::time::timeout(keeper::COMMIT_WAIT, raised).await {
             Ok(Ok(topology)) => Ok(topology.level),
             _ => Err(NotRaised::NotCommitted),
         }

@@ -259,7 +259,7 @@ impl GroupStarter {
         if let Some(parent) = parent {
             raft.leader_state().split_off();
             if parent.is_leader() && !has_voted {
-                runtime::spawn(raft.clone().elect_after_split(timings.lease));
+                runtime::spawn(raft.clone().elect_after_split(timings.lease()));
             }
         }
 

@@ -23,8 +23,8 @@ use std::time::Duration;
 use placement::{GroupId, NodeId};
 use tokio::time::Instant;
 
-use crate::config::RaftTimings;
 use crate::leadership::raft_role::{RaftRole, Voters};
+use crate::leadership::timings::RaftTimings;
 use crate::random::SeededRandom;
 
 #[cfg(test)]
@@ -160,7 +160,7 @@ impl ElectionTimer {
         if role.is_leading() {
             // A new leader has no acknowledged append yet, but had a majority of votes. Without `leading_since` it would
             // grant a pre-vote against itself.
-            quorum_at.max(role.leading_since).is_some_and(|at| within(at, self.timings.lease, now))
+            quorum_at.max(role.leading_since).is_some_and(|at| within(at, self.timings.lease(), now))
         } else {
             self.leader_is_alive(now)
                 || self.candidate_seen_at.is_some_and(|at| within(at, self.answer_wait() + self.syncs, now))
@@ -172,7 +172,7 @@ impl ElectionTimer {
             self.leader_seen(now);
         }
         if role.is_leading() || !role.voters.contains(self.me) {
-            return ElectionStep::Wait { until: now + self.timings.election_min };
+            return ElectionStep::Wait { until: now + self.timings.election_min() };
         }
         let due =
             self.leader_seen_at.map_or(self.not_before, |seen| self.not_before.max(seen + self.timeout));
@@ -239,8 +239,8 @@ impl ElectionTimer {
 
     /// Chooses new random waits.
     fn restart(&mut self, now: Instant) {
-        let RaftTimings { election_min, election_max, .. } = self.timings;
-        let spread = election_max.saturating_sub(election_min).as_micros() as u64;
+        let election_min = self.timings.election_min();
+        let spread = (self.timings.election_max() - election_min).as_micros() as u64;
         let drawn = Duration::from_micros(self.random.below(spread.max(1)));
         self.timeout = election_min + drawn;
         self.not_before = now + self.answer_wait() + drawn;
@@ -252,7 +252,7 @@ impl ElectionTimer {
     }
 
     fn leader_is_alive(&self, now: Instant) -> bool {
-        self.leader_seen_at.is_some_and(|at| within(at, self.timings.lease, now))
+        self.leader_seen_at.is_some_and(|at| within(at, self.timings.lease(), now))
     }
 }
 

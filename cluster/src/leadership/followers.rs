@@ -9,17 +9,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use placement::NodeId;
+use placement::{NodeId, timeouts};
 use tokio::time::Instant;
 
-use crate::config::RaftTimings;
 use crate::leadership::raft_role::LeaderId;
+use crate::leadership::timings::{APPEND_WAIT, RaftTimings};
 
 /// The longest time between two appends to a current follower.
 const APPEND_EVERY: Duration = Duration::from_secs(2);
-/// Heartbeats end when no append has been answered for this long, which exceeds the time-out of an append. Heartbeats and probes pass
-/// openraft at neither end, so a leader whose openraft has stopped would otherwise lead for ever without a commit.
-const MAX_APPEND_AGE: Duration = Duration::from_secs(7);
+/// Heartbeats end when no append has been answered for this long. Heartbeats and probes pass openraft at neither end, so a leader whose
+/// openraft has stopped would otherwise lead for ever without a commit.
+const MAX_APPEND_AGE: Duration =
+    timeouts::above(Duration::from_secs(7), APPEND_EVERY.saturating_add(APPEND_WAIT));
 
 /// Report the answers, and call `tick` once in each heartbeat interval.
 #[derive(Debug)]
@@ -62,10 +63,8 @@ pub struct DueMessages {
 
 impl Followers {
     pub fn new(timings: &RaftTimings) -> Followers {
-        // A follower's lease must last over two intervals, and a skipped heartbeat makes an interval longer.
-        let reserve = timings.lease.saturating_sub(2 * timings.heartbeat);
-        let recent = (timings.heartbeat / 2).min(reserve / 4);
-        Followers { recent, members: BTreeSet::new(), answered: BTreeMap::new() }
+        // A skipped heartbeat makes an interval longer. With more than half an interval, a follower's lease could end in between.
+        Followers { recent: timings.heartbeat / 2, members: BTreeSet::new(), answered: BTreeMap::new() }
     }
 
     pub fn set_members(&mut self, members: BTreeSet<NodeId>) {

@@ -88,6 +88,13 @@ impl LastHeard {
         others.map(|node| Some((*node, self.silence(*node, role, now)?))).collect()
     }
 
+    /// Returns for how long this leader has granted a member no lease; `None` unless the member is held down.
+    pub fn withheld_for(&self, node: NodeId, role: &RaftRole, now: Instant) -> Option<Duration> {
+        // A former leader may have renewed its own lease until the election, whatever this node has last received from it.
+        let since = role.leading_since?.max(*self.held_down.get(&node)?);
+        Some(now.saturating_duration_since(since))
+    }
+
     pub fn returned(&self, node: NodeId) -> Option<Instant> {
         self.returned.get(&node).copied()
     }
@@ -174,6 +181,19 @@ mod tests {
 
         assert_eq!(silence(&last_heard), Some(ms(10)));
         assert_eq!(last_heard.returned(NodeId(2)), Some(start + ms(1_000)));
+    }
+
+    #[test]
+    fn the_lease_of_a_former_leader_is_withheld_since_the_election_at_the_earliest() {
+        let start = Instant::now();
+        let role = RaftRole { followed: Some(NodeId(2)), ..members(&[1, 2, 3], Some(start + ms(600))) };
+        let mut last_heard = LastHeard::default();
+        last_heard.record(NodeId(2), &role, start);
+
+        last_heard.hold_down(NodeId(2), start + ms(650));
+
+        let withheld_for = |node| last_heard.withheld_for(NodeId(node), &role, start + ms(700));
+        assert_eq!([2, 3].map(withheld_for), [Some(ms(100)), None]);
     }
 
     #[test]

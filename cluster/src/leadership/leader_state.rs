@@ -7,23 +7,24 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use placement::{GroupId, NodeId};
+use placement::{GroupId, MemberLease, NodeId};
 use tokio::time::Instant;
 
 use crate::clocks::millis;
-use crate::config::RaftTimings;
 use crate::leadership::election_timer::{ElectionStep, ElectionTimer};
 use crate::leadership::followers::{DueMessages, FollowerAnswer, Followers};
 use crate::leadership::last_heard::LastHeard;
 use crate::leadership::lease::Lease;
 use crate::leadership::progress::{MemberProgress, ProgressSample};
 use crate::leadership::raft_role::{LeaderId, RaftRole};
+use crate::leadership::timings::RaftTimings;
 use crate::leadership::vote_guard::VoteGuard;
 use crate::machine;
 use crate::planted::Planted;
 
 pub struct LeaderState {
     me: NodeId,
+    timings: RaftTimings,
     known: Mutex<Known>,
     started: Instant,
     /// The value of this node's own clock at its start. It comes from the wall clock, so that values of an earlier
@@ -90,17 +91,23 @@ impl LeaderState {
             role: RaftRole::default(),
             accepted: None,
             last_append: None,
-            lease: Lease::new(me, timings.lease),
+            lease: Lease::new(me, timings.lease()),
             followers: Followers::new(timings),
             vote_guard: VoteGuard::default(),
-            last_heard: LastHeard::new(timings.lease),
+            last_heard: LastHeard::new(timings.lease()),
             progress: MemberProgress::default(),
             election_timer: ElectionTimer::new(me, group, timings, started),
             split: None,
             last_child: GroupId::SYSTEM,
             is_split_off: false,
         };
-        LeaderState { me, known: Mutex::new(known), started, set_to: machine::wall() }
+        LeaderState {
+            me,
+            timings: timings.clone(),
+            known: Mutex::new(known),
+            started,
+            set_to: machine::wall(),
+        }
     }
 
     /// Updates the members and the leader.
@@ -301,7 +308,7 @@ impl LeaderState {
     }
 
     pub fn lease_length(&self) -> Duration {
-        self.known.lock().lease.length()
+        self.timings.lease()
     }
 
     /// Records that a follower has accepted this node as its leader in an append.
@@ -401,8 +408,15 @@ impl LeaderState {
     /// Returns `None` unless this node leads.
     pub fn leading(&self) -> Option<Leading> {
         let known = self.known.lock();
-        let silences = known.last_heard.silences(self.me, &known.role, Instant::now())?;
-        Some(Leading { term: known.role.leader_id?.term, silences })
+        let Known { role, last_heard, .. } = &*known;
+        let now = Instant::now();
+        let silences = last_heard.silences(self.me, role, now)?;
+        let mut leases = Vec::new();
+        for (node, silence) in &silences {
+            let withheld_for = last_heard.withheld_for(*node, role, now);
+            leases.push((*node, self.timings.member_lease(*silence, withheld_for)));
+        }
+        Some(Leading { term: role.leader_id?.term, silences, leases })
     }
 
     /// Returns whether this node receives messages of a leader, or of a candidate that may become one.
@@ -455,11 +469,13 @@ impl LeaderState {
 /// What a leader knows about the other members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Leading {
-    /// The term in which this node leads. Decisions based on `silences` are valid in this term only.
+    /// The term in which this node leads. Decisions based on `leases` are valid in this term only.
     pub term: u64,
     /// For every other member, the time since its last answer, or since its last answer before a hold-down (`progress`). It counts from
     /// the start of this leadership at the earliest, except for the previous leader.
     pub silences: Vec<(NodeId, Duration)>,
+    /// For the same members, whether their leases have ended.
+    pub leases: Vec<(NodeId, MemberLease)>,
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 //!
 //! | file | job |
 //! |---|---|
+//! | `timings` | all times, and why two owners do not send at once; read it first |
 //! | `raft_role` | the voters, and which node leads |
 //! | `election_timer` | when this node asks for pre-votes, and when it starts an election |
 //! | `lease` | until when a node may act on what it owns |
@@ -22,5 +23,6 @@ pub mod lease;
 pub mod progress;
 pub mod raft_role;
 pub mod speeds;
+pub mod timings;
 pub mod transfer_order;
 pub mod vote_guard;

@@ -21,10 +21,12 @@ use tokio::time::Instant;
 
 use crate::leadership::raft_role::{LeaderId, RaftRole, Voters};
 use crate::leadership::speeds::{BROKEN_AFTER, SpeedTable};
+use crate::leadership::timings::RaftTimings;
 use crate::planted::Planted;
 
-/// A follower that is further behind has hardly any lease: a lease lasts 4.5 ticks, and a grant may be two ticks old.
-const MAX_TICKS_BEHIND: usize = 2;
+/// A follower that is further behind has hardly any lease, because a grant may be two ticks old when it arrives.
+const MAX_TICKS_BEHIND: usize =
+    (RaftTimings::DEFAULT.lease().as_millis() / RaftTimings::DEFAULT.heartbeat.as_millis()) as usize - 2;
 /// At this lateness a member loses its duty: after 12 late ticks in a row, so that a stall of 1 s moves nothing, or after 60 slow ticks.
 const MAX_LATENESS: u32 = 60;
 const LATE_TICK: u32 = 5;

@@ -24,7 +24,7 @@ use crate::topology::wire;
 /// A node of the same site that takes longer counts as silent.
 const ANSWER_WAIT: Duration = Duration::from_millis(500);
 /// The system group commits an admission before it is answered.
-const ADMISSION_WAIT: Duration = Duration::from_secs(8);
+pub const ADMISSION_WAIT: Duration = Duration::from_secs(8);
 /// Above the size of a topology of 64 members with the longest names and addresses.
 const MESSAGE_LIMIT: usize = 256 * 1024;
 

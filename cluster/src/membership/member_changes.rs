@@ -13,9 +13,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use placement::topology::{MEMBER_CHANGE_LEVEL, MembersVersion, TopologyChange, Withdrawal};
-use placement::{NodeId, Topology};
+use placement::{NodeId, Topology, timeouts};
 use tokio::time::Instant;
 
+use crate::leadership::timings::RaftTimings;
 use crate::membership::reconfiguration::GroupMembers;
 
 /// What an operator, or the member itself, asks for.
@@ -197,7 +198,7 @@ fn unknown(topology: &Topology, name: &str) -> NotChanged {
 /// How long no group may have counted a vote before its member is removed from the topology. A leader with an
 /// outdated topology could add the vote again, but it changes members only while its topology is younger than a
 /// lease.
-const UNCOUNTED: Duration = Duration::from_secs(1);
+const UNCOUNTED: Duration = timeouts::above(Duration::from_secs(1), RaftTimings::DEFAULT.lease());
 
 /// Since when no group counts the votes of leaving members, as the leader of the system group sees it.
 #[derive(Debug, Default)]

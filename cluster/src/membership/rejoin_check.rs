@@ -24,7 +24,7 @@ use crate::membership::releases;
 use crate::membership::succession::{has_majority, successor, without_lost};
 
 /// Four attempts to reach another site. A promoted site is busy, and its managers restart.
-const STANDBY_WAIT: Duration = Duration::from_secs(6);
+const STANDBY_WAIT: Duration = crate::config::FAR_WAIT.saturating_mul(4);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RejoinAction {

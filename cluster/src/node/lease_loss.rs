@@ -9,6 +9,7 @@ use std::time::Duration;
 use placement::NodeId;
 
 use crate::leadership::raft_role::Voters;
+use crate::leadership::timings::RaftTimings;
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum LeaseLoss {
@@ -35,7 +36,7 @@ pub struct LeaseEvidence<'a> {
 }
 
 /// A follower whose syncs take longer is too far behind for a lease; see `leadership/progress`.
-const SLOW_SYNC: Duration = Duration::from_millis(200);
+const SLOW_SYNC: Duration = RaftTimings::DEFAULT.heartbeats(2);
 
 impl LeaseEvidence<'_> {
     pub fn cause(&self) -> LeaseLoss {

@@ -65,7 +65,6 @@ impl Startup {
 
     async fn open_folder(config: NodeConfig) -> Result<Startup, StartError> {
         config.check()?;
-        config.timings.check()?;
         let OpenedFolder { identity, topology, was_reset } = open_folder(&config).await?;
         info!(name = identity.name, id = %identity.id, incarnation = identity.incarnation, "This node");
         let local = LocalNode::new(&config, identity, topology);

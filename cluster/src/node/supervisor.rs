@@ -8,7 +8,7 @@
 use std::task::Poll;
 use std::time::Duration;
 
-use placement::NodeId;
+use placement::{NodeId, timeouts};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -266,7 +266,7 @@ fn log_lease_loss(group: &RaftGroup, peers: &Peers) {
 }
 
 /// Time without a lease in some group that an election may take; beyond it the majority is lost.
-const ELECTION: Duration = Duration::from_secs(2);
+const ELECTION: Duration = timeouts::FAILOVER;
 /// The same after a start, when the other managers may be started one after another.
 const START: Duration = Duration::from_secs(10);
 

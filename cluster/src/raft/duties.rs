@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use placement::NodeId;
+use placement::{NodeId, timeouts};
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
@@ -12,10 +12,13 @@ use super::group::RaftGroup;
 use crate::leadership::progress::{FollowerSample, LogSample, ProgressSample, is_much_slower, leader_pace};
 use crate::leadership::raft_role::{LeaderId, Voters};
 use crate::leadership::speeds::{SpeedReport, SpeedTable};
+use crate::leadership::timings::RaftTimings;
 
-/// A leader sends heartbeats for this time during one write. With the last lease this bridges a stall of 1 s, and with the election it stays
-/// within the 2 s of a takeover.
-const MAX_BRIDGED_WRITE: Duration = Duration::from_secs(1);
+/// A leader sends heartbeats for this time during one write. With the last lease this bridges a stall of 1 s.
+const MAX_BRIDGED_WRITE: Duration = timeouts::below(
+    Duration::from_secs(1),
+    timeouts::FAILOVER.saturating_sub(RaftTimings::DEFAULT.takeover()),
+);
 /// A disk hangs if one write takes longer.
 const MAX_WRITE_TIME: Duration = Duration::from_secs(5);
 

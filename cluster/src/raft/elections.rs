@@ -21,10 +21,10 @@ use super::group::RaftGroup;
 use super::network::Network;
 use super::{LogId, wire};
 use crate::clocks::alarm::{next_tick, tick_before};
-use crate::config::RaftTimings;
 use crate::leadership::election_timer::ElectionStep;
 use crate::leadership::leader_state::LeaderState;
 use crate::leadership::raft_role::{RaftRole, Voters};
+use crate::leadership::timings::RaftTimings;
 use crate::metrics::ElectionMetrics;
 use crate::planted::Planted;
 

@@ -16,7 +16,7 @@ use openraft::raft::{
 use openraft::storage::Snapshot as RaftSnapshot;
 use openraft::{EmptyNode, ServerState};
 use parking_lot::Mutex;
-use placement::{GroupId, NodeId};
+use placement::{GroupId, NodeId, timeouts};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
 use tokio::time::Instant;
 
@@ -28,6 +28,7 @@ use super::watermark::Mark;
 use super::{LogId, Payload, Raft, SnapshotMeta, TypeConfig, Vote, last_of};
 use crate::clocks::{SharedClock, Stamp, millis};
 use crate::leadership::leader_state::{LeaderReport, LeaderState};
+use crate::leadership::timings::RaftTimings;
 use crate::membership::reconfiguration::GroupMembers;
 use crate::metrics::ElectionMetrics;
 use crate::raft::tail::{self, LogTail};
@@ -43,9 +44,9 @@ const MAX_UNAPPLIED: u64 = 1024;
 const MAX_UNAPPLIED_AT_STANDBY: u64 = 8 * MAX_UNAPPLIED;
 /// How long an append with records waits for the consumer. The leader needs the answer well within its lease; leaders
 /// of level 1 wait for 100 ms.
-const ROOM_WAIT: Duration = Duration::from_millis(50);
+const ROOM_WAIT: Duration = timeouts::below(Duration::from_millis(50), RaftTimings::DEFAULT.heartbeat);
 /// A member counts as live for this time after its last message.
-const MAX_LIVE_SILENCE: Duration = Duration::from_millis(750);
+const MAX_LIVE_SILENCE: Duration = RaftTimings::DEFAULT.takeover();
 /// A round trip between the sites, of up to 300 ms, with a reserve.
 const SITES_ROUND_TRIP: Duration = Duration::from_millis(500);
 

@@ -35,6 +35,7 @@ use crate::clocks::SharedClock;
 use crate::leadership::followers::FollowerAnswer;
 use crate::leadership::leader_state::LeaderState;
 use crate::leadership::raft_role::LeaderId;
+use crate::leadership::timings::APPEND_WAIT;
 use crate::machine;
 use crate::membership::local_node::EnvelopeHeader;
 use crate::peers::{Peer, Peers};
@@ -415,9 +416,7 @@ impl GroupLink {
 impl Call for v1::AppendRequest {
     type Reply = v1::AppendReply;
     const NAME: &'static str = "appends";
-    /// An append waits for the follower's disk. If it were given up and repeated sooner, a slow follower would store one record with each
-    /// sync, and never catch up.
-    const MAX_WAIT: Duration = Duration::from_secs(3);
+    const MAX_WAIT: Duration = APPEND_WAIT;
 
     fn numbered(self, call: u64) -> v1::AppendRequest {
         v1::AppendRequest { call, ..self }

@@ -30,8 +30,9 @@ use super::suite_test::{Guard, LogBuilder};
 use super::watermark::{Mark, Watermark};
 use super::{LogId, Payload, Raft, RaftEntry, TypeConfig, Vote};
 use crate::clocks::{SharedClock, Stamp};
-use crate::config::{FAR_WAIT, RaftTimings};
+use crate::config::FAR_WAIT;
 use crate::entry;
+use crate::leadership::timings::RaftTimings;
 
 const GROUP: GroupId = GroupId(1);
 const ME: u64 = 1;
@@ -79,7 +80,7 @@ async fn a_follower_refuses_candidates_for_exactly_a_lease_after_each_append() {
     let node = TestedNode::leader().await;
     node.receive_committed_record().await;
     sleep(QUIET).await;
-    let lease_end = Instant::now() + RaftTimings::default().lease;
+    let lease_end = Instant::now() + RaftTimings::default().lease();
     node.receive_committed_record().await;
 
     tokio::time::sleep_until(lease_end - Duration::from_millis(1)).await;
@@ -92,7 +93,7 @@ async fn a_follower_refuses_candidates_for_exactly_a_lease_after_each_append() {
 #[tokio::test(start_paused = true)]
 async fn a_leader_grants_a_vote_a_lease_after_its_election_although_its_followers_answer() {
     let mut node = TestedNode::leader().await;
-    sleep(RaftTimings::default().lease).await;
+    sleep(RaftTimings::default().lease()).await;
     node.submit().await;
     node.answer_voter().await;
 
@@ -104,7 +105,7 @@ async fn a_leader_grants_a_vote_a_lease_after_its_election_although_its_follower
 /// For `executor`.
 #[tokio::test(start_paused = true)]
 async fn a_vote_that_takes_longer_than_a_lease_elects_the_candidate() {
-    let node = TestedNode::elected_after(4 * RaftTimings::default().lease).await;
+    let node = TestedNode::elected_after(4 * RaftTimings::default().lease()).await;
 
     assert_eq!(node.raft.server_metrics().borrow().state, ServerState::Leader);
 }

@@ -16,7 +16,8 @@ use super::group::RaftGroup;
 use super::network::Network;
 use super::{LogId, Raft};
 use crate::clocks::millis;
-use crate::config::{NodeLimits, RaftTimings};
+use crate::config::NodeLimits;
+use crate::leadership::timings::RaftTimings;
 use crate::snapshots::Snapshots;
 
 /// Time limit for sending, checking and installing a snapshot, in milliseconds.
@@ -63,8 +64,8 @@ pub(super) fn config(group: GroupId, timings: &RaftTimings) -> Result<openraft::
         // Without openraft's own elections, two effects are left. For the larger time after a leader's last append a
         // voter refuses every candidate, which leases rely on. The smaller one is the time-out of a vote request, which
         // `executor` extends.
-        election_timeout_min: millis(timings.lease).saturating_sub(1),
-        election_timeout_max: millis(timings.lease),
+        election_timeout_min: millis(timings.lease()).saturating_sub(1),
+        election_timeout_max: millis(timings.lease()),
         install_snapshot_timeout: SNAPSHOT_WAIT,
         max_payload_entries: APPEND_RECORDS as u64,
         // `applier` decides.

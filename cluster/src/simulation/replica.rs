@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use placement::{NodeId, Urgency};
+use placement::{MemberLease, NodeId, Urgency};
 use tokio::time::Instant;
 
 use super::history::LeaseKind;
@@ -22,7 +22,7 @@ use crate::random::SeededRandom;
 use crate::{CommittedEntry, Group, GroupEvent, GroupEvents, LostGroup, SnapshotChunks};
 
 /// As in a manager: the silence after which an owner is replaced, and the longest silence of its successor.
-pub const SILENT: Duration = Duration::from_millis(750);
+pub const SILENT: Duration = crate::RaftTimings::DEFAULT.takeover();
 pub const ALIVE: Duration = Duration::from_millis(300);
 const LOOK: Duration = Duration::from_millis(50);
 /// The numbers that follow that of a large swap.
@@ -195,19 +195,17 @@ impl Replica {
             tokio::time::sleep(LOOK).await;
             let (owner, me) = (NodeId(self.state.lock().owner), self.group.node());
             let leading = self.group.leading().filter(|_| owner != me);
-            let silence = leading
-                .iter()
-                .flat_map(|leading| &leading.silences)
-                .find(|(node, _)| *node == owner)
-                .map(|(_, silence)| *silence);
-            if std::mem::replace(&mut last_owner, owner) != owner || leading.is_none() || silence.is_some() {
+            let lease = leading.iter().flat_map(|leading| &leading.leases).find(|(node, _)| *node == owner);
+            if std::mem::replace(&mut last_owner, owner) != owner || leading.is_none() || lease.is_some() {
                 known = Instant::now();
             }
-            let Some(leading) = leading.filter(|_| silence.unwrap_or(known.elapsed()) >= SILENT) else {
+            let has_ended =
+                lease.map_or(known.elapsed() >= SILENT, |(_, lease)| *lease == MemberLease::Ended);
+            let Some(leading) = leading.filter(|_| has_ended) else {
                 continue;
             };
             // A follower is preferred, because its lease is the harder one to get right.
-            let alive = leading.silences.iter().filter(|(_, silence)| *silence < ALIVE);
+            let alive = leading.leases.iter().filter(|(_, lease)| *lease == MemberLease::Renewed);
             let successor = alive.map(|(node, _)| *node).next().unwrap_or(me);
             // The next look repeats a command that finds no room.
             let _ = self.group.propose(ticket, encode(&[leading.term, owner.0, successor.0]));

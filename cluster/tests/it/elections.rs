@@ -32,7 +32,7 @@ fn a_node_that_reaches_the_others_but_not_the_leader_does_not_depose_it() {
 #[test]
 fn a_leader_that_becomes_unreachable_is_replaced() {
     let mut cluster = Cluster::prepare_wired(1, patient());
-    cluster.settle = cluster::RaftTimings::default().lease + Duration::from_millis(250);
+    cluster.settle = cluster::RaftTimings::default().lease() + Duration::from_millis(250);
     cluster.be_born();
     let leader = cluster.leader(GROUP);
     let others = [(leader + 1) % 3, (leader + 2) % 3];
@@ -83,7 +83,7 @@ fn a_stopping_leader_transfers_its_leadership() {
 fn leaders_are_spread_over_the_members_and_again_after_one_has_stopped() {
     let mut cluster = Cluster::prepare(5, patient());
     // A leader votes for no successor during the lease after its own election, so an earlier transfer would fail.
-    cluster.settle = cluster::RaftTimings::default().lease + Duration::from_millis(250);
+    cluster.settle = cluster::RaftTimings::default().lease() + Duration::from_millis(250);
     cluster.be_born();
     let leads = |cluster: &Cluster, at: usize| {
         let groups = cluster.topology(at).slots.groups().into_iter().map(|id| cluster.group(at, id));

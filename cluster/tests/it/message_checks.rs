@@ -144,7 +144,7 @@ fn an_append_without_a_number_is_applied_and_not_answered() {
 #[test]
 fn a_heartbeat_is_accepted_only_in_its_term_and_excludes_votes_for_a_lease() {
     let (cluster, mut client, right) = one_node();
-    let lease = cluster.config(0).timings.lease;
+    let lease = cluster.config(0).timings.lease();
     assert!(!accepts_heartbeat(&mut client, right, 900), "only an append introduces a leader");
     let vote = Some(Ballot { term: 900, node: 2, committed: true });
     block_on(append(&mut client, AppendRequest { to: Some(right), vote, ..Default::default() })).unwrap();

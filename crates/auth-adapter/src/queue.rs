@@ -15,7 +15,9 @@ use std::time::Duration;
 
 use limits::DomainShares;
 use mutants::{Mutant, broken};
+use placement::timeouts;
 use sip::Instant;
+use sip::transaction::TRANSACTION_LIFETIME;
 
 // The simulation compiles this file from another folder.
 #[path = "queue/in_flight.rs"]
@@ -25,7 +27,7 @@ use in_flight::InFlight;
 pub use in_flight::{CallOutcome, Turn};
 
 /// The longest wait of a request. A phone gives up after 32 s (RFC 3261, Timer F), and needs its 503 before that.
-pub const MAX_WAIT: Duration = Duration::from_secs(20);
+pub const MAX_WAIT: Duration = timeouts::below(Duration::from_secs(20), TRANSACTION_LIFETIME);
 
 /// While clients wait, the background gets one of so many turns. Without any, a block would not act before a long burst has ended.
 const BACKGROUND_EVERY: u32 = 8;

@@ -296,7 +296,7 @@ impl Default for SocketLimits {
 impl Default for SocketTimings {
     fn default() -> SocketTimings {
         SocketTimings {
-            ping: Duration::from_millis(250),
+            ping: placement::timeouts::PING,
             link_timeout: Duration::from_secs(5),
             reconnect: GrowingPause::new(Duration::from_millis(50), Duration::from_secs(2)),
             idle: Duration::from_secs(3600),

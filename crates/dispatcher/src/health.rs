@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
+use placement::timeouts;
 use proxy::managers::ManagerId;
 use sip::Instant;
 use tokio::sync::watch;
@@ -52,7 +53,7 @@ enum HealthEvent {
 }
 
 /// A shorter change is not logged. An election takes less.
-const LEAST_DURATION: Duration = Duration::from_secs(1);
+const LEAST_DURATION: Duration = timeouts::ELECTION;
 /// Time for the managers of a new cluster to start before their absence is logged.
 const START_TIME: Duration = Duration::from_secs(30);
 

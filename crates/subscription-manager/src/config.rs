@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use cluster::NodeConfig;
+use placement::timeouts;
 use presence_agent::Tenants;
 use presence_agent::config::{AgentLimits, AgentSettings};
 use sip::Secret;
@@ -125,10 +126,10 @@ impl Default for LinkLimits {
             link_queue: 16_384,
             link_bytes: 64 * 1024 * 1024,
             links: 256,
-            silence: Duration::from_millis(1_250),
+            silence: const { timeouts::below(timeouts::PING.saturating_mul(5), timeouts::FAILOVER) },
             questions: 1_024,
-            // Less than the second after which a dispatcher tries the next manager, which would ask billing again.
-            verdict_timeout: Duration::from_millis(800),
+            // Otherwise the next manager would ask billing again.
+            verdict_timeout: const { timeouts::below(Duration::from_millis(800), timeouts::NEXT_MANAGER) },
             followers: 1_024,
             passed_requests: 65_536,
             connectors: 16,

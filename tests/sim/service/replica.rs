@@ -175,6 +175,7 @@ impl World {
             rank: names::rank(place.node),
             group: group_id(place.group),
             incarnation: manager.incarnation,
+            former_lease: Duration::from_millis(super::log::LEASE),
             open: false,
             has_accounts: self.shape.workload == Workload::Vouching,
             initial_slots: manager.router.routes().slots.clone(),
@@ -263,16 +264,16 @@ impl World {
 
     fn handle_timeout(&mut self, place: Place) {
         let log = &self.groups[place.group].log;
-        let Some(silences) = log.silences(place.node, self.now) else {
+        let Some(leases) = log.member_leases(place.node, self.now) else {
             return self.call(place, |agent, now| agent.handle_timeout(now, None));
         };
-        let silence = |(node, lasted): (usize, u64)| Silence {
+        let silence = |(node, lease)| Silence {
             node: node_id(node),
             incarnation: if self.topology.has_incarnations { self.managers[node].incarnation } else { 0 },
-            lasted: Duration::from_millis(lasted),
+            lease,
             rank: names::rank(node),
         };
-        let silences: Vec<_> = silences.into_iter().map(silence).collect();
+        let silences: Vec<_> = leases.into_iter().map(silence).collect();
         let withdrawn: Vec<_> =
             self.managers[place.node].topology.withdrawn_from(group_id(place.group)).collect();
         let leading = LeaderView { term: log.term(place.node), silences: &silences, withdrawn: &withdrawn };

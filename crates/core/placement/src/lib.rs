@@ -10,13 +10,14 @@ pub mod plan;
 pub mod rendezvous;
 pub mod secrets;
 pub mod slot;
+pub mod timeouts;
 pub mod topology;
 mod urgency;
 
 pub use address::hash::hash;
 pub use address::{BadAddress, PresentityKey};
 pub use hold::ClusterHold;
-pub use node_id::{ClusterId, GroupId, NodeId};
+pub use node_id::{ClusterId, GroupId, MemberLease, NodeId};
 pub use slot::{Slot, SlotTable, Split};
 pub use topology::Topology;
 pub use urgency::Urgency;

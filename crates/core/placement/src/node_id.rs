@@ -94,3 +94,14 @@ impl fmt::Display for GroupId {
         self.0.fmt(f)
     }
 }
+
+/// What the leader of a group knows about the lease of another member. Only the crate `cluster` knows the times behind it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MemberLease {
+    /// The member answers and gets leases, so it may get subscriptions.
+    Renewed,
+    /// The member gets no lease at present, but may still have one. It keeps its subscriptions, and gets no others.
+    Expiring,
+    /// The member's last lease has certainly ended, so another member can take its subscriptions.
+    Ended,
+}

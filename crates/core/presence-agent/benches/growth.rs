@@ -5,7 +5,7 @@
 
 use std::time::{Duration, Instant};
 
-use placement::NodeId;
+use placement::{MemberLease, NodeId};
 use presence::position::Position;
 use presence::time::Timestamp;
 use presence_agent::{Agent, AgentConfig, AgentOutput, LeaderView, LogEntry, Now, Silence};
@@ -85,7 +85,7 @@ impl Manager {
         while self.now.monotonic < end {
             let at = self.agent.poll_timeout().max(self.now.monotonic).min(end);
             self.now = Now { monotonic: at, ..self.now };
-            self.lead(|_| Duration::ZERO);
+            self.lead(|_| MemberLease::Renewed);
         }
         println!(
             "{what:40} {:8.1} ms {:8.0} ms in {} steps",
@@ -99,15 +99,15 @@ impl Manager {
     fn lose(&mut self, lost: u64) {
         while self.owns(lost) {
             self.now = Now { monotonic: self.now.monotonic + Duration::from_millis(1), ..self.now };
-            self.lead(|node| Duration::from_secs(u64::from(node == lost)));
+            self.lead(|node| if node == lost { MemberLease::Ended } else { MemberLease::Renewed });
         }
     }
 
     /// Runs the timers. `silence` returns the time since the leader last heard from a manager.
-    fn lead(&mut self, silence: impl Fn(u64) -> Duration) {
+    fn lead(&mut self, lease: impl Fn(u64) -> MemberLease) {
         let silence = |number: u64| Silence {
             node: NodeId(number),
-            lasted: silence(number),
+            lease: lease(number),
             incarnation: 1,
             rank: NodeId(number),
         };

@@ -1,6 +1,8 @@
 //! The configuration of the agent, of which only rates and quotas change while it runs. `Shard::apply` reads none of it, so nodes with different
 //! settings hold the same state.
 
+use std::time::Duration;
+
 use placement::{ClusterId, GroupId, NodeId, SlotTable};
 use sip::{Rate, Secret};
 
@@ -19,6 +21,8 @@ pub struct AgentConfig {
     pub group: GroupId,
     /// Identifies this start of the node; higher than at every earlier start.
     pub incarnation: u64,
+    /// From the cluster: for how long after a move of a subscription its former owner may still have a lease.
+    pub former_lease: Duration,
     /// The domains of the settings, in lower case. Requests for others are refused, unless a tenant of the catalogue has them.
     pub domains: Vec<String>,
     /// Which users may watch which across domains, by the settings alone.
@@ -66,6 +70,7 @@ impl AgentConfig {
             rank: NodeId(1),
             group: GroupId(1),
             incarnation: 1,
+            former_lease: Duration::ZERO,
             domains: vec!["lab.test".into()],
             configured_tenants: Tenants::default(),
             peers: Vec::new(),

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use placement::{NodeId, Slot};
+use placement::{MemberLease, NodeId, Slot, timeouts};
 use presence::time::Timestamp;
 use proto::v1;
 use proto::v1::command::Kind;
 use sip::Instant;
+use sip::transaction::TRANSACTION_LIFETIME;
 
 use crate::context::pending::Waiting;
 use crate::context::{Context, Outbox};
@@ -46,21 +47,16 @@ struct Takeover {
 /// Time without a majority, or before a start, after which phones probably could not refresh their state.
 const OUTAGE: Duration = Duration::from_secs(5);
 /// How long nothing expires after an outage, so that phones can refresh: the Retry-After of a 503, and a transaction.
-pub(crate) const AFTER_OUTAGE: Duration = Duration::from_secs(40);
+pub(crate) const AFTER_OUTAGE: Duration = timeouts::above(Duration::from_secs(40), TRANSACTION_LIFETIME);
 /// Interval at which an owner commits what it delivered.
 const DELIVERED_EVERY: Duration = Duration::from_secs(1);
 /// Subscriptions moved by one TakeOver command, so that it takes some milliseconds. Few in tests, so that they have several.
 const SUBSCRIPTIONS_PER_TAKEOVER: usize = if mutants::SIMULATED { 2 } else { 3_000 };
 /// TakeOver commands at a time, so that one is replicated while the managers apply the other.
 const MAX_PENDING_TAKEOVERS: usize = 2;
-/// Silence after which a manager loses its subscriptions. Well above the lease, so that it has stopped sending
-/// NOTIFYs by then.
-const TAKEOVER_SILENCE: Duration = Duration::from_millis(750);
-/// A new owner must have sent a message within this time (three heartbeats), or it may be the next manager to be taken over.
-const MAX_SURVIVOR_SILENCE: Duration = Duration::from_millis(300);
 /// A node without a lease for this time refuses requests. That is longer than an election, so the node has lost the
 /// majority.
-const CUT_OFF: Duration = Duration::from_secs(2);
+const CUT_OFF: Duration = timeouts::FAILOVER;
 
 impl Maintenance {
     pub fn new(now: Instant) -> Maintenance {
@@ -186,7 +182,7 @@ impl Maintenance {
         }
         let owners = cx.shard.owners();
         let silent: Vec<_> =
-            owners.filter(|node| silence_of(cx, *node, leading) >= TAKEOVER_SILENCE).collect();
+            owners.filter(|node| lease_of(cx, *node, leading) == MemberLease::Ended).collect();
         // A takeover ends when its manager answers again, or owns nothing any more.
         self.taking_over.retain(|node, _| silent.contains(node));
         for node in silent {
@@ -253,25 +249,27 @@ fn expired_upto(now: Timestamp) -> Timestamp {
 /// Returns the managers that may get subscriptions.
 fn survivors(cx: &Context<'_>, leading: LeaderView<'_>) -> Vec<NodeId> {
     let nodes = cx.shard.nodes().map(|(node, _)| node);
-    let alive = nodes.filter(|node| silence_of(cx, *node, leading) < MAX_SURVIVOR_SILENCE);
+    // A manager whose lease is expiring may be the next to be taken over.
+    let alive = nodes.filter(|node| lease_of(cx, *node, leading) == MemberLease::Renewed);
     let (serving, drained): (Vec<_>, Vec<_>) = alive.partition(|node| !leading.withdrawn.contains(node));
     // If all live managers are drained, use them anyway. Otherwise the watchers would get no NOTIFY at all.
     if serving.is_empty() { drained } else { serving }
 }
 
-/// Returns how long a manager has been silent, or `Duration::MAX` if it cannot notify although it may answer.
-fn silence_of(cx: &Context<'_>, node: NodeId, leading: LeaderView<'_>) -> Duration {
+/// Returns what the cluster reports about the lease of a manager. A manager that cannot notify although it may answer counts as one
+/// whose lease has ended.
+fn lease_of(cx: &Context<'_>, node: NodeId, leading: LeaderView<'_>) -> MemberLease {
     // A manager with an old catalogue sends no NOTIFY. That may be the leader itself.
     if cx.shard.is_lagging(node) {
-        return Duration::MAX;
+        return MemberLease::Ended;
     }
     if node == cx.config.node {
-        return Duration::ZERO;
+        return MemberLease::Renewed;
     }
     match leading.silences.iter().find(|silence| silence.node == node) {
-        Some(silence) if silence.incarnation <= recorded_incarnation(cx.shard, node) => silence.lasted,
+        Some(silence) if silence.incarnation <= recorded_incarnation(cx.shard, node) => silence.lease,
         // The manager was removed, or has restarted and its Boot is not in the log yet.
-        _ => Duration::MAX,
+        _ => MemberLease::Ended,
     }
 }
 
@@ -280,11 +278,11 @@ fn recorded_incarnation(shard: &Shard, node: NodeId) -> u64 {
     shard.node(node).map_or(0, |state| state.incarnation)
 }
 
-/// Returns whether the leader may have to expire a record or to begin a takeover within `time`.
+/// Returns whether the leader may have to expire a record within `time`, or to begin a takeover soon.
 pub(crate) fn may_be_due_within(time: Duration, shard: &Shard, now: Now, leading: LeaderView<'_>) -> bool {
     let then = Timestamp(now.log.0.saturating_add(time.as_millis() as u64));
     let expires = is_expiry_due(shard, then);
-    expires || leading.silences.iter().any(|silence| silence.lasted.saturating_add(time) >= TAKEOVER_SILENCE)
+    expires || leading.silences.iter().any(|silence| silence.lease != MemberLease::Renewed)
 }
 
 /// Proposes the Boot of this start, which raises the epochs of this node's subscriptions from `from_slot` on.

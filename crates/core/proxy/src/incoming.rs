@@ -13,6 +13,7 @@ use std::time::Duration;
 use diversion::CallHistory;
 use placement::PresentityKey;
 use sip::control::{Answer, CallDecision, DiversionReason};
+use sip::transaction::TRANSACTION_LIFETIME;
 use sip::transaction::{RETRANSMISSIONS, T1, T2};
 use sip::{Instant, Message, Method, Name, NameAddr};
 
@@ -26,7 +27,7 @@ pub mod diversion;
 const DECISION_TIMEOUT: Duration = Duration::from_millis(100);
 /// How long a phone may ring, and how long repeats of an answered request arrive (Timer B).
 const LONGEST: Duration = Duration::from_secs(600);
-const REPEATS: Duration = Duration::from_secs(32);
+const REPEATS: Duration = TRANSACTION_LIFETIME;
 
 pub struct Incoming {
     max_entries: usize,

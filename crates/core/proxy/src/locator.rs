@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use limits::Cache;
-use placement::PresentityKey;
+use placement::{PresentityKey, timeouts};
 use sip::control::Location;
 use sip::{Instant, Message};
 
@@ -68,7 +68,7 @@ pub struct Located {
 
 /// How long a request waits for a manager if this dispatcher knows the phone too, and if not: longer than one retry.
 const LOOKUP_TIMEOUT: Duration = Duration::from_millis(100);
-const LONG_LOOKUP_TIMEOUT: Duration = Duration::from_millis(1_500);
+const LONG_LOOKUP_TIMEOUT: Duration = timeouts::above(Duration::from_millis(1_500), timeouts::NEXT_MANAGER);
 /// Longer than a phone may ring.
 const CALL_LIFETIME: Duration = Duration::from_secs(660);
 

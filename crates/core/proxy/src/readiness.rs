@@ -16,6 +16,7 @@ use std::time::Duration;
 pub(crate) use hand_over::HandOver;
 pub use hand_over::{AcceptedConnection, balancer_notice};
 use mutants::{Mutant, broken};
+use placement::timeouts;
 use sip::Instant;
 
 /// The state of this dispatcher, its contact with the managers, and the contact that the other dispatchers report.
@@ -64,7 +65,7 @@ struct OtherDispatcher {
 /// A single manager restarts within this time, so its restart takes no dispatcher out of service.
 const MAX_WITHOUT_MANAGER: Duration = Duration::from_secs(10);
 /// Eight pings in a row are unanswered. The other dispatchers are asked from then on, so that their answers are there in time.
-const CONTACT_LOST: Duration = Duration::from_secs(2);
+const CONTACT_LOST: Duration = timeouts::PING.saturating_mul(8);
 /// The managers list the dispatchers every 2 s, and a manager that has just started knows only some.
 const FORGET_AFTER: Duration = Duration::from_secs(10);
 /// The pause between two attempts at a dispatcher that has never been reached.

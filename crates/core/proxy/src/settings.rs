@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use ipnet::IpNet;
+use placement::timeouts;
 use serde::{Deserialize, Deserializer};
+use sip::transaction::TRANSACTION_LIFETIME;
 use sip::{PbxKind, Rate};
 
 use crate::contact::ContactForm;
@@ -245,11 +247,11 @@ impl Default for ProxyLimits {
 impl Default for ProxyTimings {
     fn default() -> ProxyTimings {
         ProxyTimings {
-            live: Duration::from_millis(750),
-            manager_timeout: Duration::from_secs(1),
-            max_wait_for_manager: Duration::from_secs(3),
+            live: 3 * timeouts::PING,
+            manager_timeout: timeouts::NEXT_MANAGER,
+            max_wait_for_manager: timeouts::LEADER_WAIT,
             pause: Duration::from_millis(500),
-            give_up: Duration::from_secs(32),
+            give_up: TRANSACTION_LIFETIME,
             server_timeout: Duration::from_secs(4),
             retry_after_failure: Duration::from_secs(30),
             upstream_probe: Duration::from_secs(2),

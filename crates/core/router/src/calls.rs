@@ -3,14 +3,15 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use placement::GroupId;
+use placement::{GroupId, timeouts};
 use presence_agent::exchange::{CallFailure, CallNumber, CallResult};
 use sip::Instant;
+use sip::transaction::TRANSACTION_LIFETIME;
 
 use crate::messages::StreamId;
 
 /// Longer than a new group keeps its requests.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(40);
+const ANSWER_TIMEOUT: Duration = timeouts::above(Duration::from_secs(40), TRANSACTION_LIFETIME);
 
 #[derive(Debug, Default)]
 pub(crate) struct OpenCalls {

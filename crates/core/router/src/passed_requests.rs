@@ -9,10 +9,11 @@
 use std::time::Duration;
 
 use limits::Cache;
+use sip::transaction::TRANSACTION_LIFETIME;
 use sip::{Instant, Message, Name};
 
 /// For so long a request is retransmitted (RFC 3261 Timer F).
-const RETRANSMITTED: Duration = Duration::from_secs(32);
+const RETRANSMITTED: Duration = TRANSACTION_LIFETIME;
 const SWEEP_EVERY: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]

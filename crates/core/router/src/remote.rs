@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
-use placement::{GroupId, NodeId, Topology};
+use placement::{GroupId, NodeId, Topology, timeouts};
 use presence_agent::LinkId;
 use presence_agent::exchange::{
     CallFailure, CallNumber, FeedUpdate, RoutedAnswer, RoutedCall, RoutedRequest,
@@ -21,17 +21,18 @@ use crate::outputs::{
     Outputs, RouterBound, RouterEvent, RouterOutput, RouterWakeup, StreamEnd, UnexpectedInput,
 };
 use crate::passed_requests::PassedRequests;
+use crate::replica_stream::HEARTBEAT_INTERVAL;
 
 /// For a replica to accept a stream, which takes an entry of its log.
 const ACCEPT_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// For the next message of a replica, which sends several heartbeats in that time.
-const MESSAGE_TIMEOUT: Duration = Duration::from_secs(1);
+const MESSAGE_TIMEOUT: Duration = HEARTBEAT_INTERVAL.saturating_mul(5);
 /// The same until the feed has begun.
 const FIRST_FEED_TIMEOUT: Duration = Duration::from_secs(10);
 /// For the answers that are on their way when a stream is replaced.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Without a stream, requests and calls wait this long. Afterwards they are refused at once.
-const REFUSE_AFTER: Duration = Duration::from_secs(3);
+const REFUSE_AFTER: Duration = timeouts::LEADER_WAIT;
 
 #[derive(Debug, Default)]
 pub(crate) struct RemoteGroups {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use placement::GroupId;
+use placement::{GroupId, timeouts};
 use presence_agent::LinkId;
 use sip::Instant;
 
@@ -10,9 +10,9 @@ use crate::backlog::Backlog;
 use crate::messages::{FromReplica, StreamId};
 use crate::outputs::{Outputs, RouterWakeup, StreamEnd};
 
-const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(200);
+pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(200);
 /// Longer than an election. Afterwards another replica may have a majority.
-const LEASE_TIMEOUT: Duration = Duration::from_millis(1_250);
+const LEASE_TIMEOUT: Duration = timeouts::above(Duration::from_millis(1_250), timeouts::ELECTION);
 /// For the other manager to read anything.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// Marks the link of a request from a stream. The other bits are the stream, and the other manager's number for its dispatcher.

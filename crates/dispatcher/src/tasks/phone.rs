@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http_client::{HeaderMap, forwarded};
+use placement::timeouts;
 use proxy::local_addresses::Flow;
 use sip::{Frame, Transport};
 use tls::{LogLimit, PhoneTls};
@@ -28,7 +29,7 @@ use crate::transport::retransmission::WatchedSocket;
 use crate::transport::stream::{PONG, ReadEnd};
 
 /// Time for which a half-closed connection waits for pending responses: longer than a request waits while no manager serves.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(4);
+const RESPONSE_TIMEOUT: Duration = timeouts::above(Duration::from_secs(4), timeouts::LEADER_WAIT);
 /// Time to write waiting messages before a connection is closed, and again for its closing handshake.
 pub const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 

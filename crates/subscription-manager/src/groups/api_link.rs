@@ -10,7 +10,7 @@ use document_kinds::DocumentKind;
 use presence_agent::api::{AddressUser, ApiReply, ApiRequest, CatalogueState, Cause, SetDocument, Write};
 use rpc::RefusalCause;
 
-use placement::{GroupId, PresentityKey, Slot, SlotTable, Topology};
+use placement::{GroupId, PresentityKey, Slot, SlotTable, Topology, timeouts};
 use presence::position::Position;
 use presence_agent::shard::CommandRefusal;
 use tokio::sync::{oneshot, watch};
@@ -34,7 +34,7 @@ use crate::routing::input::DriverInput;
 /// How often a change of a document is tried while others change it too.
 pub const ATTEMPTS: usize = 5;
 /// Below the deadline of a write.
-const SPLIT_WAIT: Duration = Duration::from_secs(3);
+const SPLIT_WAIT: Duration = timeouts::below(Duration::from_secs(3), timeouts::WRITE_DEADLINE);
 
 /// Clones share their state. Before the manager is a member of a cluster, every call is answered UNAVAILABLE.
 #[derive(Clone, Default)]

@@ -392,13 +392,13 @@ impl Driver {
     fn handle_timeout(&mut self, now: Now) {
         let Some(leading) = self.shell.group.leading() else { return self.agent.handle_timeout(now, None) };
         let topology = self.topology.borrow().clone();
-        let silence = |(node, lasted)| {
+        let silence = |(node, lease)| {
             let member = topology.members.get(&node);
             let incarnation = member.map_or(0, |member| member.incarnation);
             let rank = member.map_or(node, |member| rendezvous::rank_of(&member.name));
-            Silence { node, lasted, incarnation, rank }
+            Silence { node, lease, incarnation, rank }
         };
-        let silences: Vec<_> = leading.silences.into_iter().map(silence).collect();
+        let silences: Vec<_> = leading.leases.into_iter().map(silence).collect();
         let withdrawn: Vec<_> = topology.withdrawn_from(self.shell.group.id()).collect();
         let leading = LeaderView { term: leading.term, silences: &silences, withdrawn: &withdrawn };
         self.agent.handle_timeout(now, Some(leading));
@@ -644,6 +644,7 @@ fn agent_config(
         rank: rendezvous::rank_of(&config.node.name),
         group: group.id(),
         incarnation: group.incarnation(),
+        former_lease: group.lease_length(),
         domains: customers.domains.clone(),
         configured_tenants: customers.tenants.clone(),
         peers: config.peers.iter().map(|server| server.peer.clone()).collect(),

@@ -6,7 +6,7 @@ use cluster::{Group, NotSplit};
 use futures_util::future::join_all;
 use metrics::counter;
 use placement::topology::ChangeRefused;
-use placement::{GroupId, Topology};
+use placement::{GroupId, Topology, timeouts};
 use presence_agent::api::{AgentCounts, ApiReply, ApiRequest};
 use proto::v1::{SplitGroupRequest, SplitInProgress};
 use tonic::Status;
@@ -18,7 +18,7 @@ use crate::metrics::FULL;
 /// Also the least time between two splits that no operator has asked for.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 /// For the read that shows a majority of a group. It is longer than an election.
-const MAJORITY_WAIT: Duration = Duration::from_millis(1500);
+const MAJORITY_WAIT: Duration = timeouts::above(Duration::from_millis(1500), timeouts::ELECTION);
 
 /// Returns the groups that this manager serves itself or leads, with their counts.
 pub(crate) async fn counts(link: &ApiLink) -> Result<Vec<(Group, AgentCounts)>, Status> {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use cluster::HistoryFile;
 use history::{Query, Recorder, SourceChange, TimeSpan, Who};
+use placement::timeouts;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tonic::Status;
 use tracing::warn;
@@ -18,7 +19,7 @@ const READERS: usize = 4;
 const PIECES: usize = 4;
 const PIECE: usize = 1_000;
 /// How long an export waits for the adoption after a first start. The HTTP role waits 2 s for the first piece.
-const ADOPTION_WAIT: Duration = Duration::from_secs(1);
+const ADOPTION_WAIT: Duration = timeouts::below(Duration::from_secs(1), timeouts::API_READ);
 
 /// Clones share the limit.
 #[derive(Clone)]

@@ -9,7 +9,7 @@ use cluster::{
 use futures_util::future::{join_all, try_join_all};
 use futures_util::stream;
 use futures_util::{StreamExt, TryStreamExt};
-use placement::{GroupId, NodeId};
+use placement::{GroupId, NodeId, timeouts};
 use presence_agent::api::AgentCounts;
 use proto::v1::{
     BackupPiece, BackupRequest, ChangeMemberRequest, ConfirmTimeRequest, Diverged, FinishUpgradeRequest,
@@ -37,7 +37,10 @@ use crate::services::codec;
 use crate::services::verdicts::MemberChannels;
 
 /// How long a backup waits for leaders: longer than an election, and shorter than the HTTP role waits.
-const LEADER_WAIT: Duration = Duration::from_millis(2_500);
+const LEADER_WAIT: Duration = timeouts::below(
+    timeouts::above(Duration::from_millis(2_500), timeouts::ELECTION),
+    timeouts::CLUSTER_CALL,
+);
 const READ_AGAIN_AFTER: Duration = Duration::from_millis(100);
 /// How often a backup writes its snapshots again because of renumberings.
 const MAX_BACKUP_REPEATS: usize = 5;

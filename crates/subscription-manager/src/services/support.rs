@@ -9,6 +9,7 @@ use futures_util::future::join_all;
 use futures_util::{Stream, StreamExt};
 use metrics::counter;
 use parking_lot::Mutex;
+use placement::timeouts;
 use proto::SupportReporter;
 use proto::v1::{CollectReportsRequest, CollectedReports, SupportReport};
 use rpc::v1::support_client::SupportClient;
@@ -25,7 +26,7 @@ use crate::links::billing::AuthLink;
 use crate::metrics::FULL;
 
 /// Shorter than the time for which an API server waits for the manager.
-const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
+const REPORT_TIMEOUT: Duration = timeouts::below(Duration::from_secs(2), timeouts::CLUSTER_CALL);
 /// A further process is refused, and attaches to another manager.
 const MAX_ATTACHED: usize = 256;
 /// The collections that wait for one process. A further collection lacks its report.

@@ -24,8 +24,8 @@ use crate::services::admin::AdminService;
 
 /// A fault becomes a finding after at most 5 s, and should be in the metrics after 10 s.
 const INTERVAL: Duration = Duration::from_secs(4);
-/// A new connection with TLS to the other site takes three round trips of up to 300 ms.
-const ANSWER_WAIT: Duration = Duration::from_millis(1_500);
+/// Long enough for the managers of the other site.
+const ANSWER_WAIT: Duration = cluster::FAR_WAIT;
 
 /// The connections to the members that gave the last answers. A member that did not answer may have another address.
 pub(super) type MemberChannels = Arc<Mutex<BTreeMap<NodeId, Channel>>>;

@@ -1,12 +1,14 @@
 //! The heartbeat, every 100 ms: leases, elections and time-outs of proposals.
 
+use progress::leadership::timings::RaftTimings;
+
 use super::pending_proposals::Outcome;
 use super::{GRANTS, LEASE, Log, NO_LEADER_BEFORE, Output};
 use crate::coverage::Seen;
 use crate::network::Network;
 
 /// The silence after which a leader takes over, in ms.
-const TAKEOVER_SILENCE: u64 = 750;
+const TAKEOVER_SILENCE: u64 = RaftTimings::DEFAULT.takeover().as_millis() as u64;
 
 impl Log {
     /// `walls`: the wall clock of each node.

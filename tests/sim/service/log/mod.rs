@@ -21,9 +21,11 @@ mod returns;
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
+use std::time::Duration;
 
 use bytes::Bytes;
-use placement::NodeId;
+use placement::{MemberLease, NodeId};
+use progress::leadership::timings::RaftTimings;
 use prost::Message as _;
 use proto::v1;
 use proto::v1::command::Kind;
@@ -39,11 +41,11 @@ pub use pending_proposals::ProposalTimeouts;
 use replica::Replica;
 
 /// How long a lease lasts after the leader last had a majority, in ms.
-pub const LEASE: u64 = 450;
+pub const LEASE: u64 = RaftTimings::DEFAULT.lease().as_millis() as u64;
 /// The number of lease grants that a follower keeps; older ones have expired.
 const GRANTS: usize = 6;
 /// The shortest time from the last majority of a leader to the next election, in ms.
-const NO_LEADER_BEFORE: u64 = 500;
+const NO_LEADER_BEFORE: u64 = RaftTimings::DEFAULT.election_min().as_millis() as u64;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
@@ -315,11 +317,16 @@ impl Log {
         self.disks[node].term
     }
 
-    /// Returns for how long each other member has not answered the leader; `None` if `node` does not lead.
-    pub fn silences(&self, node: usize, now: u64) -> Option<Vec<(usize, u64)>> {
+    /// Returns what the leader knows about the lease of each other member, by the product's rule; `None` if `node` does not lead.
+    pub fn member_leases(&self, node: usize, now: u64) -> Option<Vec<(usize, MemberLease)>> {
         let replica = &self.replicas[node];
+        let lease = |other: usize| {
+            let silence = Duration::from_millis(now - replica.last_answer[other]);
+            let withheld_for = self.is_held_down(node, other).then_some(silence);
+            (other, RaftTimings::DEFAULT.member_lease(silence, withheld_for))
+        };
         let others = (0..self.disks.len()).filter(|other| *other != node && self.is_member(*other));
-        replica.leads.then(|| others.map(|other| (other, now - replica.last_answer[other])).collect())
+        replica.leads.then(|| others.map(lease).collect())
     }
 
     /// Returns when each member last had all committed entries; nothing if `node` does not lead.

@@ -1,4 +1,4 @@
-//! The pure modules of `cluster` that decide which member makes progress.
+//! The pure modules of `cluster` that decide which member makes progress, and when its lease has ended.
 
 // These modules need only the `Instant` of tokio, and never read its clock.
 extern crate self as tokio;
@@ -12,6 +12,7 @@ pub mod leadership {
     pub mod progress;
     pub mod raft_role;
     pub mod speeds;
+    pub mod timings;
 }
 
 #[path = "../../../../cluster/src/planted.rs"]

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use catalogue::{Catalogue, CatalogueNews, Tenancy};
 use document_kinds::DocumentKind;
+use placement::timeouts;
 use sip::Instant;
 
 use super::driver::Input;
@@ -22,7 +23,7 @@ use crate::values::Now;
 pub(super) type DelayedRequests = Vec<(Instant, Input)>;
 
 /// How long a write waits for the move of its document. Below the deadline of a write.
-const MOVE_TIMEOUT: Duration = Duration::from_secs(2);
+const MOVE_TIMEOUT: Duration = timeouts::below(Duration::from_secs(2), timeouts::WRITE_DEADLINE);
 
 impl Agent {
     pub(super) fn handle_catalogue(&mut self, catalogue: Catalogue, news: &CatalogueNews, now: Now) {

@@ -4,8 +4,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use placement::{GroupId, PresentityKey, Slot, SlotTable, Split};
+use placement::{GroupId, PresentityKey, Slot, SlotTable, Split, timeouts};
 use sip::Instant;
+use sip::transaction::TRANSACTION_LIFETIME;
 
 use super::{Agent, context};
 use crate::api::{ApiReply, ApiRequest};
@@ -39,7 +40,7 @@ pub(super) struct Opening {
 }
 
 /// The longest wait. A phone repeats its request for 32 s.
-const OPENING: Duration = Duration::from_secs(20);
+const OPENING: Duration = timeouts::below(Duration::from_secs(20), TRANSACTION_LIFETIME);
 
 pub(super) const MOVED: ApiReply = ApiReply::Refused(CommandRefusal::Moved);
 

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use placement::timeouts;
 use sip::Instant;
 
 use super::{Agent, context, server};
@@ -12,7 +13,7 @@ use crate::context::AgentOutput;
 use crate::features::calls::dial;
 use crate::maintenance;
 use crate::shard::Bound;
-use crate::values::{LeaderView, Now};
+use crate::values::{LeaderView, Now, TICK};
 
 /// When the periodic work is due.
 #[derive(Debug)]
@@ -22,9 +23,8 @@ pub(super) struct Ticks {
     quiet: u32,
 }
 
-const TICK: Duration = Duration::from_millis(100);
-/// A multiple of [`TICK`]. It is hardly longer than a lease, so the loss of the majority is noticed as soon as without a rest.
-const RESTING_TICK: Duration = Duration::from_millis(500);
+/// A resting agent notices an expiring lease this much later. That is within an election, so a failover takes hardly longer.
+const RESTING_TICK: Duration = timeouts::below(TICK.saturating_mul(5), timeouts::ELECTION);
 /// The quiet ticks before a rest. They outlast the short time-outs that an input begins.
 const TICKS_BEFORE_REST: u32 = 50;
 

@@ -237,7 +237,8 @@ mod tests {
         assert_eq!(manager.request("SUBSCRIBE sip:bob@lab.test", "Call-ID: c\r\nExpires: 60\r\n", ""), 200);
         let end = format!("Call-ID: c\r\nTo: {}\r\nExpires: 0\r\n", manager.header("To"));
         assert_eq!(manager.request("SUBSCRIBE sip:bob@lab.test", &end, ""), 200);
-        let silences = [Silence { node: other, lasted: Duration::ZERO, incarnation: 1, rank: other }];
+        let silences =
+            [Silence { node: other, lease: placement::MemberLease::Renewed, incarnation: 1, rank: other }];
 
         for millis in (0..20_000).step_by(100) {
             let now =

@@ -7,6 +7,7 @@
 
 use std::time::Duration;
 
+use placement::timeouts;
 use sip::Instant;
 
 use super::Server;
@@ -17,6 +18,7 @@ use crate::requests::intent::Intent;
 use crate::requests::responses::Refusal;
 use crate::requests::subscribe::SubscribeRequest;
 use crate::shard::{CommandRefusal, Shard, SubscriptionId};
+use crate::values::TICK;
 
 #[derive(Default)]
 pub(crate) struct QuotaWait(Vec<WaitingSubscribe>);
@@ -30,7 +32,8 @@ struct WaitingSubscribe {
 }
 
 /// With the delay of a tick this is less than the time after which a dispatcher tries the next manager.
-const MAX_WAIT: Duration = Duration::from_millis(850);
+const MAX_WAIT: Duration =
+    timeouts::below(Duration::from_millis(850), timeouts::NEXT_MANAGER.saturating_sub(TICK));
 /// For a move by the phone's REGISTER and a takeover. Without a limit a phone that keeps moving would keep its SUBSCRIBE waiting.
 const MAX_REPEATED_CHECKS: u8 = 2;
 /// More keys than a phone with all its expansion modules has.

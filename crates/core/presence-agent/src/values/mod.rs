@@ -11,11 +11,14 @@ pub(crate) mod tenants;
 use std::time::Duration;
 
 use bytes::Bytes;
-use placement::NodeId;
+use placement::{MemberLease, NodeId, timeouts};
 use presence::time::Timestamp;
 use sip::Instant;
 
 use crate::mutants::{Mutant, broken};
+
+/// The interval of the periodic work.
+pub(crate) const TICK: Duration = Duration::from_millis(100);
 
 /// A connection of the SIP link. The response to a request uses the connection of the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -40,10 +43,9 @@ pub struct Now {
 }
 
 impl Now {
-    /// Returns the deadline of a write that arrives without a deadline: a little more than the time for which a command waits for a
-    /// leader.
+    /// Returns the deadline of a write that arrives without a deadline.
     pub(crate) fn write_deadline(&self) -> Timestamp {
-        Timestamp(self.log.0 + 3_500)
+        Timestamp(self.log.0 + timeouts::WRITE_DEADLINE.as_millis() as u64)
     }
 
     pub(crate) fn has_lease(&self) -> bool {
@@ -51,11 +53,11 @@ impl Now {
     }
 }
 
-/// A manager, and the time since the leader last received a message from it.
+/// A manager, and what the cluster concludes from the time since its last answer to the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Silence {
     pub node: NodeId,
-    pub lasted: Duration,
+    pub lease: MemberLease,
     /// The incarnation of its present start according to the topology; 0 if unknown.
     pub incarnation: u64,
     /// See [`placement::rendezvous::rank_of`].

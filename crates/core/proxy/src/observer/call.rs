@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use placement::PresentityKey;
+use placement::{PresentityKey, timeouts};
 use presence::format::dialog_info::{self, CallDialog, DialogState, Direction, Identifiers, RemoteParty};
+use sip::transaction::TRANSACTION_LIFETIME;
 use sip::{Instant, Message, Name};
 
 use super::phones::Phone;
@@ -71,9 +72,9 @@ struct Shown {
 /// A phone rings this long after its last provisional response.
 pub(super) const RINGING: Duration = Duration::from_secs(180);
 /// The record of an ended call is kept for retransmissions.
-pub(super) const ENDED: Duration = Duration::from_secs(32);
+pub(super) const ENDED: Duration = TRANSACTION_LIFETIME;
 /// Longer than a request to the managers is retried.
-const UNCONFIRMED: Duration = Duration::from_secs(40);
+const UNCONFIRMED: Duration = timeouts::above(Duration::from_secs(40), TRANSACTION_LIFETIME);
 /// The time for a phone to call again after a redirection, or to confirm a CANCEL.
 const REDIRECTED: Duration = Duration::from_secs(3);
 /// The longest address, name or tag of the other party that is kept, in bytes.

@@ -4,8 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use placement::PresentityKey;
+use placement::{PresentityKey, timeouts};
 use sip::Instant;
+use sip::transaction::TRANSACTION_LIFETIME;
 
 use super::report::{ObservedChange, ObserverReport};
 use crate::branch::Key;
@@ -29,7 +30,7 @@ struct Removal {
 }
 
 /// Longer than a request to the managers is retried.
-const UNCONFIRMED: Duration = Duration::from_secs(40);
+const UNCONFIRMED: Duration = timeouts::above(Duration::from_secs(40), TRANSACTION_LIFETIME);
 /// After this time the phone may have registered through another dispatcher.
 const MAX_AGE: Duration = Duration::from_secs(600);
 

@@ -12,7 +12,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use limits::Cache;
+use placement::timeouts;
 use sip::digest::Credentials;
+use sip::transaction::TRANSACTION_LIFETIME;
 use sip::{Edit, Instant, Message, Method, Name};
 
 use super::{Context, PbxSide};
@@ -34,7 +36,7 @@ struct Passed {
 }
 
 /// Longer than two transactions.
-const LIFETIME: Duration = Duration::from_secs(70);
+const LIFETIME: Duration = timeouts::above(Duration::from_secs(70), TRANSACTION_LIFETIME.saturating_mul(2));
 /// Beyond that the oldest is removed, and its phone gets another challenge of the managers.
 const MAX_PASSED: usize = 4_096;
 const CREDENTIALS: [Name; 2] = [Name::Authorization, Name::ProxyAuthorization];

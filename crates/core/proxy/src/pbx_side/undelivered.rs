@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use limits::Cache;
+use placement::timeouts;
 use sip::control::{Location, Onward, USER_IS_OFF};
 use sip::{Instant, Message, Method, PbxKind, Uri};
 
@@ -26,7 +27,7 @@ const WAITING: usize = 2_048;
 /// The longest message that is kept, in bytes with its headers; managers keep no longer text either.
 const LONGEST: usize = 16_384;
 /// How long a 202 waits for a manager: longer than one retry.
-const RECIPIENT_TIMEOUT: Duration = Duration::from_millis(1_500);
+const RECIPIENT_TIMEOUT: Duration = timeouts::above(Duration::from_millis(1_500), timeouts::NEXT_MANAGER);
 
 pub(super) struct Undelivered {
     /// The messages that were sent to the upstream. They stay here after the response, for retransmissions.

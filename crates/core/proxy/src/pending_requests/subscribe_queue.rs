@@ -13,7 +13,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::time::Duration;
 
+use placement::timeouts;
 use sip::Instant;
+use sip::transaction::TRANSACTION_LIFETIME;
 
 use crate::branch::Key;
 use crate::throttle::{HasCredentials, ThrottledSource};
@@ -70,7 +72,7 @@ pub(super) enum Dequeued {
 /// Enough to fill an entry of the log, and half of the questions that a manager may have at billing (`limits.questions`).
 pub(super) const MAX_TURNS: usize = 512;
 /// The sender gives up after 32 s (RFC 3261, Timer F), and must get its 503 before that.
-pub(super) const MAX_WAIT: Duration = Duration::from_secs(28);
+pub(super) const MAX_WAIT: Duration = timeouts::below(Duration::from_secs(28), TRANSACTION_LIFETIME);
 
 impl SubscribeQueue {
     pub fn push(&mut self, key: Key, bytes: usize, sender: SubscribeSender, now: Instant) {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use sip::{Instant, Message, Name, Transport};
 
 /// Retransmissions are at most T2 apart (RFC 3261 section 17.1.2.2); one of them may be lost.
-const RETRANSMISSIONS: Duration = Duration::from_secs(8);
+const RETRANSMISSIONS: Duration = sip::transaction::T2.saturating_mul(2);
 
 pub(crate) struct Restart {
     /// Counts from the first request, because a load balancer sends none before the dispatcher is ready.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use mutants::{Mutant, broken};
+use placement::timeouts;
 use sip::Instant;
 use sip::control::DispatcherWays;
 use sip::remote::RemoteServer;
@@ -18,7 +19,7 @@ use crate::settings::{AddedUpstream, ProxySettings};
 use crate::upstream::servers::ServerList;
 
 /// The longest wait for a retransmission of TCP after which a lamp is still right within 2 s.
-const MAX_RETRANSMISSION_WAIT: Duration = Duration::from_millis(1_500);
+const MAX_RETRANSMISSION_WAIT: Duration = timeouts::below(Duration::from_millis(1_500), timeouts::FAILOVER);
 
 impl Proxy {
     /// Replaces the managers of the cluster. Managers that stay keep their health.

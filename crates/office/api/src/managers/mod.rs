@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use parking_lot::{Mutex, RwLock};
-use placement::host_port;
+use placement::{host_port, timeouts};
 use proto::OperationKind::{self, Control, Read, SlowRead, Write, WriteOnce, WriteSeries};
 use proto::v1::{CatalogueVersion, ExportPiece, ExportRequest};
 use proto::{OperationInfo, Unstamped, op};
@@ -40,9 +40,9 @@ use crate::managers::writes::{LogClock, WriteStamp};
 use crate::metrics;
 
 /// The timeout after which a read is repeated at the next manager.
-pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(2);
+pub(crate) const READ_TIMEOUT: Duration = timeouts::API_READ;
 /// The timeout of a call about the cluster; shorter than the timeout of a request.
-const OPERATE_TIMEOUT: Duration = Duration::from_millis(4500);
+const OPERATE_TIMEOUT: Duration = timeouts::CLUSTER_CALL;
 /// A manager that takes longer for its status gets no requests.
 pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_millis(900);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use placement::ClusterId;
+use placement::{ClusterId, timeouts};
 use proto::op;
 use proto::v1::{Member, NodeStatus, StatusRequest};
 use rpc::{EncodedRequest, OperationCodec};
@@ -26,7 +26,7 @@ use crate::managers::writes::LogClock;
 /// The interval of status requests to every manager.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a write waits for the first log time. A manager keeps a write for the same time during an election.
-const LOG_TIME_TIMEOUT: Duration = Duration::from_secs(3);
+const LOG_TIME_TIMEOUT: Duration = timeouts::LEADER_WAIT;
 /// The interval of status requests during that wait.
 const LOG_TIME_INTERVAL: Duration = Duration::from_millis(200);
 

@@ -9,6 +9,7 @@ use std::time::Duration;
 use axum::extract::Request;
 use axum::middleware::Next;
 use axum::response::Response;
+use placement::timeouts;
 use proto::v1::NodeStatus;
 use rpc::WriteMetadata;
 use tokio::time::Instant;
@@ -17,10 +18,10 @@ use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::server::REQUEST_TIME;
 
-/// The time until the deadline. A manager without a leader keeps a write for up to 3 s.
-const WRITE_TIME: Duration = Duration::from_millis(3500);
+/// The time until the deadline.
+const WRITE_TIME: Duration = timeouts::WRITE_DEADLINE;
 /// The wait after the deadline, for the differences between the clocks of the groups.
-const MARGIN: Duration = Duration::from_millis(500);
+const MARGIN: Duration = timeouts::below(Duration::from_millis(500), REQUEST_TIME.saturating_sub(WRITE_TIME));
 /// The time for sending an answer before its request times out.
 const ANSWER_TIME: Duration = Duration::from_millis(50);
 /// The time until the deadline of a series grows by a millisecond for so many bytes, which must reach the manager first.

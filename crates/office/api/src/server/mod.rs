@@ -24,6 +24,7 @@ use axum::middleware::Next;
 use axum::response::Response;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use placement::timeouts;
 use presence::format::pidf::DEFAULT_DOCUMENT_BYTES;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -35,7 +36,7 @@ use crate::error::ApiError;
 use crate::metrics;
 
 /// The time in which every request is answered, or its stream begins.
-pub const REQUEST_TIME: Duration = Duration::from_secs(5);
+pub const REQUEST_TIME: Duration = timeouts::API_REQUEST;
 /// Lists, rules, calendars and imports have a higher limit.
 pub const MAX_BODY: usize = 2 * DEFAULT_DOCUMENT_BYTES;
 

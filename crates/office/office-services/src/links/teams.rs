@@ -11,7 +11,7 @@ use connectors::{
     Connector, GroupPeople, GroupPerson, InheritedReading, ReadingGroup, ReadingHealth, TEAMS_LAG,
 };
 use futures_util::future::BoxFuture;
-use placement::{GroupId, PresentityKey, Slot, SlotTable};
+use placement::{GroupId, PresentityKey, Slot, SlotTable, timeouts};
 use presence::document_summary::summarize;
 use presence::position::Position;
 use presence::status::Status;
@@ -26,9 +26,9 @@ use tracing::debug;
 
 use crate::links::requests::Delivered;
 
-/// A write of the previous reader can reach the log until its deadline, 3.5 s after it began. A reader that looked at the sources
-/// earlier would not know of that source, and would not remove it.
-const LATE_WRITES: Duration = Duration::from_secs(4);
+/// A write of the previous reader can reach the log until its deadline. A reader that looked at the sources earlier would not know of
+/// that source, and would not remove it.
+const LATE_WRITES: Duration = timeouts::above(Duration::from_secs(4), timeouts::WRITE_DEADLINE);
 /// The shortest time between two reads of the people. The catalogue also changes with each log-in.
 const PEOPLE_INTERVAL: Duration = Duration::from_secs(10);
 /// The time between two samples of the log.

@@ -288,9 +288,8 @@ fn uri(user: &str) -> String {
 /// A single manager has no rival, so it need not wait long for its election. Several managers share the thread of their test, so they
 /// get a lease that outlasts the pauses of a busy machine.
 fn timings(managers: usize) -> RaftTimings {
-    let milliseconds = if managers == 1 { [50, 240, 250, 260] } else { [300, 1_400, 1_500, 2_500] };
-    let [heartbeat, lease, election_min, election_max] = milliseconds.map(Duration::from_millis);
-    let mut timings = RaftTimings { heartbeat, lease, election_min, election_max, ..RaftTimings::default() };
+    let heartbeat = Duration::from_millis(if managers == 1 { 50 } else { 320 });
+    let mut timings = RaftTimings { heartbeat, ..RaftTimings::DEFAULT };
     if managers == 2 {
         // No transfer to the preferred leader interrupts a slow test.
         timings.settle = Duration::from_secs(600);

@@ -5,10 +5,14 @@
 
 use std::time::Duration;
 
+use placement::timeouts;
 use tokio::time::Instant;
 
-/// A dispatcher tries the next manager after 1 s, so one of these reports may be late.
-const REPORT_EVERY: Duration = Duration::from_millis(400);
+/// One of these reports may be late without the dispatcher trying the next manager.
+const REPORT_EVERY: Duration = timeouts::below(
+    Duration::from_millis(400),
+    timeouts::NEXT_MANAGER.checked_div(2).expect("2 is not zero"),
+);
 
 /// Call [`Self::handle_timeout`] at the time that [`Self::poll_timeout`] returns, after [`Self::note_sign`] with the newest sign of life.
 pub struct AnswerTimer {

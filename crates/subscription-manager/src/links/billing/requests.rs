@@ -17,9 +17,11 @@ use futures_util::stream::FuturesUnordered;
 use limits::DomainShares;
 use metrics::{counter, gauge};
 use parking_lot::Mutex;
+use placement::timeouts;
 use presence_agent::auth::{Authorisation, AuthorisationPriority, AuthorisationRequest};
 use presence_agent::{Ticket, driver};
 use proto::v1::{AuthoriseRequest, AuthoriseResponse};
+use sip::transaction::TRANSACTION_LIFETIME;
 use tls::LogLimit;
 use tokio::sync::{SemaphorePermit, mpsc};
 use tokio::time::Instant;
@@ -41,7 +43,7 @@ struct QueuedRequest<'a> {
 }
 
 /// The longest wait in the queues of the adapters. A phone gives up after 32 s (RFC 3261, Timer F), and needs its 503 before that.
-const MAX_QUEUE_WAIT: Duration = Duration::from_secs(20);
+const MAX_QUEUE_WAIT: Duration = timeouts::below(Duration::from_secs(20), TRANSACTION_LIFETIME);
 
 impl AuthLink {
     /// Sends an authorisation request; the driver gets the answer as an input. If the limit of requests is reached

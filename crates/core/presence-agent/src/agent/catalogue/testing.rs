@@ -1,7 +1,6 @@
 //! Two managers with an agent for each group, and logs that a test can stop at any replica.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use bytes::Bytes;
 use placement::{GroupId, NodeId, Slot, SlotTable, Urgency};
@@ -137,7 +136,12 @@ impl TwoManagers {
                 );
             }
             let other = if node == ONE { TWO } else { ONE };
-            let silences = [Silence { node: other, lasted: Duration::ZERO, incarnation: 1, rank: other }];
+            let silences = [Silence {
+                node: other,
+                lease: placement::MemberLease::Renewed,
+                incarnation: 1,
+                rank: other,
+            }];
             let leading = LeaderView { term: 1, silences: &silences, withdrawn: &[] };
             agent.handle_timeout(self.lab.now, (node == self.leader).then_some(leading));
             self.lab.driven = (node, group);

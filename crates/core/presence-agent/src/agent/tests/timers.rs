@@ -1,6 +1,4 @@
-use std::time::Duration;
-
-use placement::NodeId;
+use placement::{MemberLease, NodeId};
 use presence::time::Timestamp;
 use sip::Instant;
 
@@ -39,11 +37,10 @@ fn an_agent_without_the_lease_does_not_rest() {
 }
 
 #[test]
-fn a_leader_does_not_rest_beyond_the_time_of_a_takeover() {
-    for (silent_for, next_tick) in [(249, 21_000), (250, 20_600)] {
+fn a_leader_does_not_rest_while_a_lease_expires() {
+    for (lease, next_tick) in [(MemberLease::Renewed, 21_000), (MemberLease::Expiring, 20_600)] {
         let Manager { mut agent, .. } = resting_leader();
-        let lasted = Duration::from_millis(silent_for);
-        let silences = [Silence { node: NodeId(9), lasted, incarnation: 0, rank: NodeId(9) }];
+        let silences = [Silence { node: NodeId(9), lease, incarnation: 0, rank: NodeId(9) }];
 
         agent.handle_timeout(at(20_500), Some(LeaderView { silences: &silences, ..ALONE }));
 

@@ -65,9 +65,6 @@ const EXPANDED_PER_TICK: usize = 4_000;
 const MAX_WAIT: Duration = Duration::from_secs(2);
 /// How long the first full state after a takeover waits for the other groups. A full state clears the lamps that it lacks.
 const MAX_TAKEOVER_WAIT: Duration = Duration::from_secs(8);
-/// How long a new owner waits before it asks other groups; a lease lasts 450 ms. The former owner may still have its lease, lag in this
-/// group and not in the other, and send a newer state than the answer has. The watcher would then go back in time.
-const FORMER_LEASE: Duration = Duration::from_millis(450);
 
 #[derive(Debug)]
 struct List {
@@ -87,7 +84,8 @@ struct List {
     full_by: Option<Instant>,
     /// The end of [`MAX_TAKEOVER_WAIT`], until this owner's first NOTIFY.
     takeover_by: Option<Instant>,
-    /// The end of [`FORMER_LEASE`].
+    /// A new owner asks other groups only when the lease of the former owner has ended. That owner may lag in this group and not in the
+    /// other, and send a newer state than the answer has. The watcher would then go back in time.
     asks_from: Instant,
     /// Only a full state corrects what the watcher has: it has accepted none from this owner, or entries were removed.
     needs_full: bool,
@@ -207,7 +205,7 @@ impl Lists {
         let Some(list) = self.lists.get_mut(&id) else {
             let takeover_by = (subscription.epoch > 1).then(|| cx.now.monotonic + MAX_TAKEOVER_WAIT);
             self.timers.extend(takeover_by.map(|by| (by, id)));
-            let asks_from = takeover_by.map_or(Instant(0), |_| cx.now.monotonic + FORMER_LEASE);
+            let asks_from = takeover_by.map_or(Instant(0), |_| cx.now.monotonic + cx.config.former_lease);
             self.lists.insert(
                 id,
                 List { takeover_by, asks_from, ..List::new(subscription.clone(), first_version) },

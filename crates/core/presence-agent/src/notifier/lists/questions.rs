@@ -246,6 +246,19 @@ mod tests {
     }
 
     #[test]
+    fn the_new_owner_of_a_list_asks_other_groups_only_after_the_lease_that_the_cluster_names() {
+        let config = AgentConfig { former_lease: Duration::from_millis(1_400), ..without_alice(9) };
+
+        let mut next = Manager::start(config, Some(&owner_of_list()));
+
+        let has_asked = [0, 1_300, 1_400].map(|time| {
+            run_at(&mut next, time);
+            next.routed.iter().any(|routed| matches!(routed, ToRouter::Call(_, _, RoutedCall::Watches(_))))
+        });
+        assert_eq!(has_asked, [false, false, true]);
+    }
+
+    #[test]
     fn a_question_is_repeated_some_time_after_a_failure_or_an_answer_about_other_watches() {
         let unasked = RoutedAnswer::Watches(vec![(999, Some(WatchState::Pending))]);
         for result in [Err(CallFailure::Overloaded), Ok(unasked)] {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use mutants::{Mutant, broken};
 use placement::PresentityKey;
 use sip::control::{BindingFinding, StoredBinding};
+use sip::transaction::TRANSACTION_LIFETIME;
 use sip::{Instant, Transport};
 
 use super::{BindingKey, Phone, Phones};
@@ -24,7 +25,7 @@ pub(super) enum FlowState {
 }
 
 /// The time in which a phone reconnects, or answers a retransmission (Timer F).
-const GRACE: Duration = Duration::from_secs(32);
+const GRACE: Duration = TRANSACTION_LIFETIME;
 /// After this time a list may lack a refresh that another dispatcher has not reported.
 const MAX_LISTING_AGE: Duration = Duration::from_secs(60);
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use cluster::{Group, Members};
 use futures_util::stream::BoxStream;
 use parking_lot::Mutex;
-use placement::{NodeId, Topology};
+use placement::{NodeId, Topology, timeouts};
 use proto::v1;
 use proto::v1::to_pbx_hub::Kind;
 use rpc::v1::pbx_links_server::{PbxLinks, PbxLinksServer};
@@ -49,7 +49,7 @@ struct Holding<'a>(&'a PbxLinksService);
 
 pub(super) const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// Longer than an election.
-const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
+const LEADER_TIMEOUT: Duration = timeouts::above(Duration::from_secs(10), timeouts::ELECTION);
 /// For the opening of a stream, and for each message to the hub.
 pub(super) const STREAM_TIMEOUT: Duration = Duration::from_secs(5);
 

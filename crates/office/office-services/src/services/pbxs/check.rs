@@ -11,7 +11,7 @@ use metrics::counter;
 use parking_lot::Mutex;
 use pbx::CheckedPbx;
 use pbx::check::{CheckAllowance, CheckFinding, CheckVerdict, PbxAnswers, PbxResponse, lines_to_paste};
-use placement::PresentityKey;
+use placement::{PresentityKey, timeouts};
 use presence_agent::api::{ApiReply, ApiRequest};
 use presence_agent::shard::route_flow;
 use proto::v1;
@@ -44,9 +44,9 @@ const MAX_UNVOUCHED: usize = 3;
 /// The users whose phones are looked up at once.
 const MAX_LOOKUPS: usize = 64;
 /// Below the time for which an API server waits.
-const CHECK_TIME: Duration = Duration::from_millis(3200);
+const CHECK_TIME: Duration = timeouts::below(Duration::from_millis(3200), timeouts::CLUSTER_CALL);
 /// Well below the deadline of a write.
-const PROPOSAL_TIME: Duration = Duration::from_millis(700);
+const PROPOSAL_TIME: Duration = timeouts::below(Duration::from_millis(700), timeouts::WRITE_DEADLINE);
 
 impl PbxChecker {
     pub async fn check(&self, link: &OfficeLink, pbx: Arc<CheckedPbx>) -> Result<v1::PbxCheck, Status> {

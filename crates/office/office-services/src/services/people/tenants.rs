@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use catalogue::{BadChangeKind, Tenancy};
+use placement::timeouts;
 use presence_agent::api::{ChangeCatalogue, Write};
 use proto::v1::catalogue_change::Kind;
 use proto::v1::{self, AuditEntry, TenantStanding};
@@ -16,7 +17,7 @@ use crate::writes::conditions::check_revision;
 use crate::writes::tenants;
 
 /// How long a suspension waits for the last count of the usage. Well below the deadline of a write.
-const COUNT_TIMEOUT: Duration = Duration::from_millis(750);
+const COUNT_TIMEOUT: Duration = timeouts::below(Duration::from_millis(750), timeouts::WRITE_DEADLINE);
 
 pub fn find(link: &OfficeLink, rights: &v1::ConnectorRights) -> Result<v1::FoundTenants, Status> {
     let state = link.api()?.catalogue()?;
