@@ -45,7 +45,7 @@ fn a_call_without_a_pbx_goes_to_the_last_phone_if_the_caller_may_watch() {
 #[test]
 fn an_upgraded_cluster_connects_no_calls_by_itself() {
     let mut server = Server::founded_at(2, config(false));
-    server.offer = Some(Offer::PhoneIfStrict);
+    server.offer = Some(Offer::PhoneByDefault);
 
     let call = watch("bob", "alice", 1, "", "").replace("SUBSCRIBE", "INVITE");
 

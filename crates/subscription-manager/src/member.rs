@@ -170,6 +170,7 @@ fn start_health(
         shortage: shortage.clone(),
         supports: config.node.levels.supports,
         reloader: parts.reloader.clone(),
+        agent: config.agent.clone(),
     };
     services.open(node, backups.clone(), observer);
 

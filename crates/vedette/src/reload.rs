@@ -66,6 +66,7 @@ impl Reloader {
         }
         gauge!(SETTINGS_REFUSED).set(0.0);
         gauge!(AWAITING_RESTART).set(0.0);
+        self.roles.set_alike(&self.running);
         runtime::spawn(self.run(triggers));
     }
 
@@ -112,6 +113,7 @@ impl Reloader {
             warn!(message = warning.as_str());
         }
         self.report.set_listing(&next.listing);
+        self.roles.set_alike(&next);
         self.running = next;
         if reloaded.is_empty() {
             info!("Read the settings again; no reloadable setting has changed");
@@ -199,6 +201,12 @@ impl ReloadedRoles {
             reloader.apply(&config);
         }
         Ok(())
+    }
+
+    /// Reports the values in force. A changed value that awaits a restart still differs from that of a restarted manager.
+    fn set_alike(&self, running: &Settings) {
+        let alike = running.listing.alike();
+        self.managers.iter().for_each(|(manager, _)| manager.set_alike(&alike));
     }
 
     fn set_refused(&self, is_refused: bool) {

@@ -25,7 +25,9 @@ use proto::v1;
 use sip::control::VouchFlaw;
 
 pub use self::person_edit::{PersonEdit, check_condition};
-use crate::shard::{Bound, CommandRefusal, HistoryEntry, Level, SubscriptionId, WatcherStatus};
+use crate::shard::{
+    Bound, CommandRefusal, FoundingDefaults, HistoryEntry, Level, SubscriptionId, WatcherStatus,
+};
 
 /// Identifies an API request that waits for the log; chosen by the caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -272,6 +274,8 @@ pub struct CatalogueState {
     pub hides_notes: bool,
     pub is_supplied: bool,
     pub takes_customers: bool,
+    /// For the status. `None` before the first Boot, which may still change the defaults.
+    pub defaults: Option<FoundingDefaults>,
 }
 
 /// Whose view a board shows.

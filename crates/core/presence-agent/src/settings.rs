@@ -5,7 +5,10 @@ use placement::PresentityKey;
 use serde::Deserialize;
 use sip::digest::Algorithm;
 
-/// A field without `skip` is a key of `[manager]`; `vedette.toml` explains each key.
+use crate::shard::{FoundingSwitch, Shard};
+
+/// A field without `skip` is a key of `[manager]`; `vedette.toml` explains each key. Read an `Option<bool>` through [`Self::is_on`],
+/// because its default depends on the founding of the cluster.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct AgentSettings {
@@ -38,29 +41,27 @@ pub struct AgentSettings {
     pub publish: Expires,
     #[serde(skip)]
     pub register: Expires,
-    /// Whether a watcher waits for approval if a client stored the presentity's rules and no rule matches. `None`: only in a
-    /// cluster that was founded at level 3 or later.
+    /// Whether a watcher waits for approval if a client stored the presentity's rules and no rule matches.
     pub confirm_unlisted_watchers: Option<bool>,
-    /// Whether accounts to which billing gives different tenants are refused each other's presence. `None`: as above.
+    /// Whether accounts to which billing gives different tenants are refused each other's presence.
     pub separate_tenants: Option<bool>,
-    /// Whether the audit log has the changes of documents and statuses, besides those of the catalogue. `None`: as above.
+    /// Whether the audit log has the changes of documents and statuses, besides those of the catalogue.
     pub audit: Option<bool>,
-    /// Whether the catalogue gets its people from the accounts file or billing. `None`: as above.
+    /// Whether the catalogue gets its people from the accounts file or billing.
     pub people_from_accounts: Option<bool>,
     /// Whether the list of those accounts adds domains and tenants.
     pub customers_from_accounts: bool,
-    /// Whether the quota of an account counts its subscriptions in all groups with which the cluster was founded. `None`: as above.
+    /// Whether the quota of an account counts its subscriptions in all groups with which the cluster was founded.
     pub quotas_across_groups: Option<bool>,
-    /// Whether a phone whose flow is dead counts as offline. `None`: in a cluster that was founded at level 4 or later.
+    /// Whether a phone whose flow is dead counts as offline.
     pub end_dead_flows: Option<bool>,
-    /// Whether the audit log has the calls and pickups that the API and the pages start. `None`: as above.
+    /// Whether the audit log has the calls and pickups that the API and the pages start.
     pub audit_calls: Option<bool>,
-    /// Whether a screen gets the notes of people only if its token says so. `None`: as above.
+    /// Whether a screen gets the notes of people only if its token says so.
     pub hide_notes_on_screens: Option<bool>,
-    /// Whether tiles show until when a status lasts, and that calls are forwarded. `None`: as above.
+    /// Whether tiles show until when a status lasts, and that calls are forwarded.
     pub show_ends_and_forwards: Option<bool>,
     /// Whether only the operator changes the forbidden targets, tokens, connectors and PBXs that the operator has set for a tenant.
-    /// `None`: in a cluster that was founded at level 4 or later.
     pub lock_operator_entries: Option<bool>,
     /// What lights lamps besides calls. Without an entry for its domain a lamp shows calls only.
     pub lamps: Vec<Lamps>,
@@ -115,6 +116,40 @@ pub struct Expires {
 }
 
 impl AgentSettings {
+    /// Returns the value that the settings give a switch, or else the default of the cluster.
+    pub fn is_on(&self, switch: FoundingSwitch, shard: &Shard) -> bool {
+        let implied = || self.implied(switch).map(|(is_on, _)| is_on);
+        self.written(switch).or_else(implied).unwrap_or(shard.defaults().is_on(switch))
+    }
+
+    /// Returns the value of the switch's own setting. A dispatcher applies its two settings itself, and gets only the defaults from here.
+    pub fn written(&self, switch: FoundingSwitch) -> Option<bool> {
+        match switch {
+            FoundingSwitch::ConfirmUnlistedWatchers => self.confirm_unlisted_watchers,
+            FoundingSwitch::SeparateTenants => self.separate_tenants,
+            FoundingSwitch::Audit => self.audit,
+            FoundingSwitch::PeopleFromAccounts => self.people_from_accounts,
+            FoundingSwitch::QuotasAcrossGroups => self.quotas_across_groups,
+            FoundingSwitch::AuditCalls => self.audit_calls,
+            FoundingSwitch::HideNotesOnScreens => self.hide_notes_on_screens,
+            FoundingSwitch::ShowEndsAndForwards => self.show_ends_and_forwards,
+            FoundingSwitch::EndDeadFlows => self.end_dead_flows,
+            FoundingSwitch::LockOperatorEntries => self.lock_operator_entries,
+            FoundingSwitch::DirectCalls | FoundingSwitch::LimitWrongPasswords => None,
+        }
+    }
+
+    /// Returns the value that another setting gives a switch that is not written, and the key of that setting.
+    pub fn implied(&self, switch: FoundingSwitch) -> Option<(bool, &'static str)> {
+        match switch {
+            FoundingSwitch::AuditCalls if self.audit == Some(false) => Some((false, "manager.audit")),
+            FoundingSwitch::PeopleFromAccounts if self.customers_from_accounts => {
+                Some((true, "manager.customers_from_accounts"))
+            }
+            _ => None,
+        }
+    }
+
     /// Checks the domains and addresses, and writes them as keys have them. A name without a domain is in that of its mailbox.
     pub fn normalise(&mut self, served_domains: &[String]) -> Result<(), String> {
         let check = |setting: &str, domain: &str| {
@@ -243,6 +278,19 @@ fn users(text: &str, domain: Option<&str>) -> Result<Vec<PresentityKey>, BadInpu
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_switch_follows_another_setting_only_while_its_own_is_not_written() {
+        let of_level_2 = Shard::default();
+        let supplied = AgentSettings { customers_from_accounts: true, ..AgentSettings::default() };
+        let audited = AgentSettings { audit: Some(true), ..AgentSettings::default() };
+        let only_calls =
+            AgentSettings { audit: Some(false), audit_calls: Some(true), ..AgentSettings::default() };
+
+        assert!(supplied.is_on(FoundingSwitch::PeopleFromAccounts, &of_level_2));
+        assert!(!audited.is_on(FoundingSwitch::AuditCalls, &of_level_2));
+        assert!(only_calls.is_on(FoundingSwitch::AuditCalls, &of_level_2));
+    }
 
     #[test]
     fn the_users_of_a_mailbox_are_read_as_any_list_of_users() {

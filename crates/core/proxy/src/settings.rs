@@ -22,8 +22,7 @@ pub struct ProxySettings {
     pub upstream_path: Path,
     /// What the upstream gets as the Contact of a REGISTER.
     pub upstream_contact: ContactForm,
-    /// Whether a call goes to a registered phone if the caller's domain has no upstream. `None`: only in a cluster that was founded at
-    /// level 3 or later.
+    /// Whether a call goes to a registered phone if the caller's domain has no upstream. `None`: the default of the cluster.
     pub direct_calls: Option<bool>,
     /// Event packages besides `presence` and `dialog` that managers serve although there is an upstream.
     pub local_events: Vec<String>,
@@ -45,7 +44,7 @@ pub struct ProxySettings {
     /// Whether a load balancer chooses the dispatcher for each phone on UDP. NOTIFYs then go only to phones that have sent to this
     /// dispatcher. That needs `keep_alive`, without which the balancer forgets silent phones anyway.
     pub behind_balancer: bool,
-    /// Whether `wrong_passwords` applies to the requests for an upstream. `None`: only in a cluster that was founded at level 4 or later.
+    /// Whether `wrong_passwords` applies to the requests for an upstream. `None`: the default of the cluster.
     pub limit_wrong_passwords: Option<bool>,
     /// The wrong passwords for one account from one source.
     #[serde(skip)]

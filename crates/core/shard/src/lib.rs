@@ -9,15 +9,17 @@
 //! changes while a snapshot holds them.
 //!
 //! `records` has presentities, subscriptions and what they consist of. `state` has the shard, which keeps the records by slot, and
-//! its commands. `level` lists which rules apply during an upgrade.
+//! its commands. `level` lists which rules apply during an upgrade, and `defaults` what depends on the founding release.
 
 mod bound;
+mod defaults;
 mod level;
 mod records;
 mod routes;
 mod state;
 
 pub use bound::Bound;
+pub use defaults::{FoundingDefaults, FoundingSwitch};
 pub use level::{Capability, Level};
 pub use records::{
     CommandRefusal, Dialog, DialogFields, Ended, History, HistoryEntry, IN_EXTENSIONS, Outcome,

@@ -85,6 +85,7 @@ fn report(node: &NodeStatus) -> ManagerReport {
         processes: Some(dispatchers.chain(api_servers).collect()),
         is_new: observed.is_new,
         has_refused_settings: observed.has_refused_settings,
+        settings: observed.settings.clone(),
         is_disk_low: observed.is_disk_low,
         shortage: if observed.lacks_disk {
             Some(ScarceResource::Disk)
@@ -157,6 +158,7 @@ fn sighting(role: ProcessRole, process: &v1::ObservedProcess) -> ProcessSighting
         is_removed,
         outcomes,
         has_refused_settings,
+        settings,
     } = process.clone();
     ProcessSighting {
         contact: ProcessContact {
@@ -170,6 +172,7 @@ fn sighting(role: ProcessRole, process: &v1::ObservedProcess) -> ProcessSighting
             is_removed,
             outcomes: outcomes.map(Into::into),
             has_refused_settings,
+            settings,
             uptime: Duration::ZERO,
         },
         silent_for: Duration::from_millis(silent_ms),

@@ -129,6 +129,7 @@ kinds! {
     FlowsClosed "flows_closed" Warning,
     UpstreamSilent "upstream_silent" Warning,
     SettingsRefused "settings_refused" Warning,
+    SettingsDiffer "settings_differ" Warning,
     DiskLow "disk_low" Warning,
     DiskSlow "disk_slow" Warning,
     TimeJumped "time_jumped" Warning,

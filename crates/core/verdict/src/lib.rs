@@ -16,6 +16,7 @@ mod observations;
 mod outcomes;
 mod processes;
 mod register;
+mod settings;
 mod tenants;
 #[cfg(test)]
 mod tests;
@@ -51,6 +52,7 @@ pub fn judge(observations: &Observations) -> ClusterVerdict {
     outcomes::judge(observations, &groups, &mut verdict);
     billing::judge(observations, &mut verdict);
     conditions::judge(observations, &mut verdict);
+    verdict.findings.extend(settings::differences(observations));
     // Several managers may report the same thing.
     verdict.findings.sort_by(|one, other| (one.kind, &one.part).cmp(&(other.kind, &other.part)));
     verdict.findings.dedup_by(|one, other| one.kind == other.kind && one.part == other.part);

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use proto::v1::BillingLoad;
+use proto::v1::{BillingLoad, SettingInForce};
 
 use crate::failed_requests::RequestServer;
 use crate::findings::ServicePart;
@@ -73,6 +73,8 @@ pub struct ManagerReport {
     pub restriction: Option<ClusterRestriction>,
     /// The process has refused its changed settings, and runs with the former ones.
     pub has_refused_settings: bool,
+    /// The settings that must be alike at all managers. A manager of 0.5.0 reports none.
+    pub settings: Vec<SettingInForce>,
     /// The members that answer no probe of this manager.
     pub cannot_reach: Vec<u64>,
     /// The members that get no lease in a group that this manager leads, because they do not keep up.

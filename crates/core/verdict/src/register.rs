@@ -6,6 +6,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use proto::v1::SettingInForce;
+
 use crate::failed_requests::RequestOutcomes;
 
 /// A process without contact for longer is down. Dispatchers and API servers make contact at least once a second.
@@ -17,7 +19,9 @@ const MAX_PROCESSES: usize = 1_024;
 const MAX_ANNOUNCEMENT_BYTES: usize = 320;
 /// Begins the word of an announcement that has the uptime.
 const UPTIME_MS: &str = "up-ms=";
-/// The last word of an announcement after a refused reload.
+/// Begins the word of an announcement that has a setting.
+const SWITCH: &str = "dispatcher.";
+/// A word of an announcement after a refused reload.
 const REFUSED_SETTINGS: &str = "refused-settings";
 
 /// `now` is the time since any fixed moment, on a monotonic clock.
@@ -46,6 +50,8 @@ pub struct ProcessContact {
     pub outcomes: Option<RequestOutcomes>,
     /// The process has refused its changed settings, and runs with the former ones.
     pub has_refused_settings: bool,
+    /// The settings of a dispatcher whose default depends on the founding; empty if the dispatcher or the manager is of 0.5.0.
+    pub settings: Vec<SettingInForce>,
     /// The time since the start of the process. Zero in the report of a manager.
     pub uptime: Duration,
 }
@@ -173,6 +179,11 @@ impl ProcessContact {
         words.join(" ")
     }
 
+    /// Returns a further word for an announcement, such as ` dispatcher.direct_calls=true`. The value is empty if the default applies.
+    pub fn switch_word(name: &str, value: Option<bool>) -> String {
+        format!(" {SWITCH}{name}={}", value.map(|is_on| is_on.to_string()).unwrap_or_default())
+    }
+
     /// Returns a dispatcher of which only a public address is known, for [`ProcessRegister::record_removal`].
     pub fn of_address(address: &str) -> ProcessContact {
         let configured_listeners = vec![address.to_owned()];
@@ -193,6 +204,7 @@ impl ProcessContact {
         let is_leaving = words.next()? == "leaving";
         let name = words.next()?.to_owned();
         let uptime = words.clone().find_map(|word| word.strip_prefix(UPTIME_MS)?.parse().ok());
+        let settings = words.clone().filter_map(announced_switch).collect();
         let has_refused_settings = words.any(|word| word == REFUSED_SETTINGS);
         Some(ProcessContact {
             role,
@@ -200,6 +212,7 @@ impl ProcessContact {
             version,
             is_leaving,
             has_refused_settings,
+            settings,
             uptime: Duration::from_millis(uptime.unwrap_or(0)),
             ..ProcessContact::default()
         })
@@ -253,6 +266,12 @@ impl Entry {
     fn silent_for(&self, now: Duration) -> Duration {
         now.saturating_sub(self.last_seen)
     }
+}
+
+fn announced_switch(word: &str) -> Option<SettingInForce> {
+    let (key, value) = word.split_once('=').filter(|_| word.starts_with(SWITCH))?;
+    let set_by = if value.is_empty() { "" } else { key };
+    Some(SettingInForce { key: key.into(), value: value.into(), set_by: set_by.into(), ..Default::default() })
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use proxy::branch;
 use proxy::managers::Pong;
 use runtime::Supervisor;
-use sip::control::{DispatcherWays, FOUNDED_AT_4, RequestOrigin};
+use sip::control::{DispatcherWays, LIMITS_WRONG_PASSWORDS, RequestOrigin};
 use sip::{Edit, Message, MessageLimits, Method};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -176,7 +176,7 @@ fn handle_pong(link: &Link, answer: &Message, receiver: &Receiver) {
         link.record_failure("no answer to pings");
     }
     // A cluster that was founded earlier keeps its default, so that an upgrade refuses no phone that it admitted before.
-    if answer.extension(FOUNDED_AT_4).is_some() {
+    if answer.extension(LIMITS_WRONG_PASSWORDS).is_some() {
         receiver.proxy.lock().limit_wrong_passwords_by_default();
     }
     receiver.manager_answered(link.id, pong);
@@ -211,8 +211,11 @@ fn ping_request(link: &Link, manager: SocketAddr, receiver: &Receiver) -> Bytes 
     let name = receiver.local.inner().to_string();
     let has_refused_settings = receiver.has_refused_settings.load(Ordering::Relaxed);
     let uptime = receiver.started.elapsed();
+    let settings = &receiver.config.proxy;
     let announcement =
-        ProcessContact::announcement(&name, uptime, receiver.is_leaving(), has_refused_settings);
+        ProcessContact::announcement(&name, uptime, receiver.is_leaving(), has_refused_settings)
+            + &ProcessContact::switch_word("direct_calls", settings.direct_calls)
+            + &ProcessContact::switch_word("limit_wrong_passwords", settings.limit_wrong_passwords);
     let ways = receiver.proxy.lock().ways(receiver.connections.first_number());
     Edit::new(&message)
         .append(ProcessContact::HEADER, announcement)

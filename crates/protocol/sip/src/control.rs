@@ -106,8 +106,8 @@ pub enum Offer {
     Upstream,
     /// An INVITE, to a registered phone.
     Phone,
-    /// The same, but only in a cluster that was founded at level 3 or later.
-    PhoneIfStrict,
+    /// The same, but only if `dispatcher.direct_calls` is on by default in this cluster.
+    PhoneByDefault,
 }
 
 /// The address from which a trusted proxy in front of the dispatcher has received a request, or the proxy's own address if it names
@@ -150,8 +150,8 @@ pub struct OwnRequests(Secret);
 const SIGNATURE: &str = "Vedette-Signature";
 /// The header of [`Pong::Leads`].
 pub const LEADS: &str = "Vedette-Leads";
-/// In the response to a ping: the cluster was founded at level 4 or later, which changes defaults of the dispatcher.
-pub const FOUNDED_AT_4: &str = "Vedette-Founded-At-4";
+/// In the response to a ping: `dispatcher.limit_wrong_passwords` is on by default in this cluster.
+pub const LIMITS_WRONG_PASSWORDS: &str = "Vedette-Founded-At-4";
 /// In an INVITE of the upstream: the called user has asked for this call, so no call rule applies.
 pub const OWN_CALL: &str = "Vedette-Own-Call";
 /// In the question about a call or a message: its method.
@@ -378,13 +378,13 @@ impl Offer {
         match self {
             Offer::Upstream => ";offer=upstream",
             Offer::Phone => ";offer=phone",
-            Offer::PhoneIfStrict => ";offer=phone-if-strict",
+            Offer::PhoneByDefault => ";offer=phone-if-strict",
         }
     }
 
     pub fn of(request: &Message) -> Option<Offer> {
         let via = request.values(Name::Via).next()?;
-        [Offer::Upstream, Offer::Phone, Offer::PhoneIfStrict]
+        [Offer::Upstream, Offer::Phone, Offer::PhoneByDefault]
             .into_iter()
             .find(|offer| via.ends_with(offer.parameter().as_bytes()))
     }

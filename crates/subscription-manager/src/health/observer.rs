@@ -5,7 +5,9 @@ use std::time::Duration;
 use cluster::GroupReplication;
 use placement::ClusterHold;
 use presence_agent::Bound;
-use proto::v1::{NodeObservations, ObservedGroup, ObservedProcess};
+use presence_agent::config::AgentSettings;
+use presence_agent::shard::{FoundingDefaults, FoundingSwitch};
+use proto::v1::{NodeObservations, ObservedGroup, ObservedProcess, SettingInForce};
 use tokio::sync::watch;
 use verdict::{ProcessContact, ProcessRole, ProcessSighting};
 
@@ -20,6 +22,7 @@ pub struct Observer {
     /// The highest level that this manager supports.
     pub supports: u32,
     pub reloader: ManagerReloader,
+    pub agent: AgentSettings,
 }
 
 impl Observer {
@@ -33,6 +36,7 @@ impl Observer {
             sightings.partition(|seen| seen.contact.role == ProcessRole::Dispatcher);
         let shortage = *self.shortage.borrow();
         let hold = api.topology.borrow().hold();
+        let defaults = api.catalogue.borrow().as_ref().and_then(|state| state.defaults);
         NodeObservations {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             supports: self.supports,
@@ -41,6 +45,8 @@ impl Observer {
             api_servers: api_servers.into_iter().map(process).collect(),
             is_new: self.processes.is_new(),
             has_refused_settings: self.reloader.is_refused(),
+            settings: self.settings(defaults),
+            founded_by: defaults.map(FoundingDefaults::release).unwrap_or_default(),
             lacks_disk: shortage == Some(Bound::Disk),
             lacks_memory: shortage.is_some_and(|bound| bound != Bound::Disk),
             is_disk_low: vitals.is_disk_low(),
@@ -49,6 +55,24 @@ impl Observer {
             is_drill: hold == Some(ClusterHold::Drill),
             is_held: hold == Some(ClusterHold::OtherSecret),
         }
+    }
+
+    fn settings(&self, defaults: Option<FoundingDefaults>) -> Vec<SettingInForce> {
+        let mut settings = self.reloader.alike();
+        for (switch, key) in FoundingSwitch::ALL {
+            // By its fingerprint, a switch that is set to its default would differ from a switch that is not set.
+            settings.retain(|setting| setting.key != key);
+            let written = self.agent.written(switch).map(|is_on| (is_on, key));
+            let chosen = written.or(self.agent.implied(switch));
+            settings.push(SettingInForce {
+                key: key.to_owned(),
+                value: chosen.map(|(is_on, _)| is_on.to_string()).unwrap_or_default(),
+                set_by: chosen.map_or("", |(_, key)| key).to_owned(),
+                default: defaults.map(|defaults| defaults.is_on(switch).to_string()).unwrap_or_default(),
+                secret_id: 0,
+            });
+        }
+        settings
     }
 }
 
@@ -77,6 +101,7 @@ fn process(sighting: ProcessSighting) -> ObservedProcess {
         is_removed,
         outcomes,
         has_refused_settings,
+        settings,
         role: _,
         uptime: _,
     } = sighting.contact;
@@ -94,6 +119,7 @@ fn process(sighting: ProcessSighting) -> ObservedProcess {
         is_removed,
         outcomes: outcomes.map(Into::into),
         has_refused_settings,
+        settings,
     }
 }
 

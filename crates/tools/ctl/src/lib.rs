@@ -127,6 +127,9 @@ enum Command {
         /// Show only the health, and exit with 1 if a part has failed
         #[arg(long)]
         check: bool,
+        /// Print the settings whose default depends on the release that founded the cluster, with their origins, as a settings file
+        #[arg(long, conflicts_with = "check")]
+        settings: bool,
     },
     /// Show a user's presence as watchers see it, with the PIDF document
     #[command(alias = "presences")]
@@ -444,7 +447,7 @@ pub fn run(args: Args, local: Option<LocalApi>) -> LocalBoxFuture<'static, ExitC
             let client = client.within_tenant(args.tenant.clone());
             if let Some(name) = &args.tenant {
                 let chosen = tenant::chosen(&client, name).await?;
-                if matches!(command, Command::Status { check: false }) {
+                if matches!(command, Command::Status { check: false, settings: false }) {
                     return tenant::status(&client, &chosen, args.json, &mut out).await;
                 }
             }
@@ -488,8 +491,9 @@ async fn perform(
         *uri = names::address(client, std::mem::take(uri)).await?;
     }
     match command {
-        Command::Status { check: false } => status::run(client, as_json, out).await,
-        Command::Status { check: true } => status::check(client, as_json, out).await,
+        Command::Status { check: false, settings: false } => status::run(client, as_json, out).await,
+        Command::Status { check: true, .. } => status::check(client, as_json, out).await,
+        Command::Status { settings: true, .. } => status::settings(client, as_json, out).await,
         Command::Presence { uri, consistent } => answer(
             out,
             as_json,
@@ -757,10 +761,11 @@ mod tests {
         let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
         let client = Client::new(&format!("http://{closed}")).unwrap();
 
-        let failure = perform(&client, Command::Status { check: false }, false, &mut Vec::new())
-            .await
-            .unwrap_err()
-            .to_string();
+        let failure =
+            perform(&client, Command::Status { check: false, settings: false }, false, &mut Vec::new())
+                .await
+                .unwrap_err()
+                .to_string();
 
         assert!(failure.starts_with(&format!("no server answers at http://{closed}")), "{failure}");
         assert!(failure.contains("start that server") && !failure.contains('\n'), "{failure}");

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use http_api::json::{ClusterStatus, SeenProcess, SeenRole, Verdict};
+use http_api::json::{ClusterStatus, FoundingSetting, SeenProcess, SeenRole, Verdict};
 use http_api::routes;
 
 use crate::client::Client;
@@ -32,6 +32,52 @@ pub async fn check(client: &Client, as_json: bool, out: &mut dyn Write) -> Resul
     // A reader that ends early must not turn the exit status into a success.
     let printed = answer(out, as_json, &verdict, verdict_text);
     if verdict.is_well { printed } else { Err(Failure::NotDone("the cluster is not well".to_owned())) }
+}
+
+pub async fn settings(client: &Client, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
+    let ClusterStatus { settings, managers, verdict, .. } = client.call(routes::STATUS).await?;
+    if settings.is_empty() {
+        let reason = "the status has no settings: use the operator's token, with an API server and a running manager of 0.6.0 or later";
+        return Err(Failure::NotDone(reason.to_owned()));
+    }
+    let managers = managers
+        .iter()
+        .map(|manager| manager.status.as_ref().map_or(&manager.address, |status| &status.name));
+    let processes = verdict.iter().flat_map(|verdict| &verdict.processes);
+    let dispatchers = processes.filter(|process| process.role == SeenRole::Dispatcher && process.is_running);
+    for name in managers.chain(dispatchers.map(|process| &process.name)) {
+        if !settings.iter().any(|setting| setting.processes.contains(name)) {
+            crate::warn(&format!("{name} reports no settings, so its values may differ"));
+        }
+    }
+    answer(out, as_json, &settings, |settings| settings_file(settings))
+}
+
+/// Returns TOML that makes another cluster behave alike, with the origins as comments.
+fn settings_file(settings: &[FoundingSetting]) -> String {
+    let mut text = String::new();
+    for entries in settings.chunk_by(|one, other| one.key == other.key) {
+        for (number, FoundingSetting { key, value, set_by, founded_by, processes }) in
+            entries.iter().enumerate()
+        {
+            let mut origin = if set_by.is_empty() {
+                format!("default of a cluster founded by {founded_by}")
+            } else if set_by == key {
+                "set".to_owned()
+            } else {
+                format!("follows {set_by}")
+            };
+            if processes.is_empty() {
+                origin += "; no dispatcher reports its own setting";
+            } else if entries.len() > 1 {
+                origin += &format!(", at {}", processes.join(", "));
+            }
+            // TOML refuses a second line with the same key.
+            let line = format!("{}{key} = {value}", if number > 0 { "# " } else { "" });
+            text += &format!("{line:<44}  # {}\n", printable(&origin));
+        }
+    }
+    text
 }
 
 /// Formats the status without the PBXs and the positions.

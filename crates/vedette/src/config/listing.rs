@@ -132,6 +132,17 @@ impl Listing {
         }
     }
 
+    /// Returns the key and the value of each setting that must be alike at all managers. The values include secrets.
+    pub fn alike(&self) -> Vec<(&'static str, String)> {
+        let mut alike = Vec::new();
+        for entry in self.0.iter().filter(|entry| entry.setting.is_alike) {
+            // An empty list means the same as no list.
+            let value = entry.value.as_ref().filter(|value| !value.as_array().is_some_and(Vec::is_empty));
+            alike.push((entry.setting.key, value.map(Json::to_string).unwrap_or_default()));
+        }
+        alike
+    }
+
     /// Returns the keys with this prefix that are 0 although their rows forbid it.
     pub(super) fn forbidden_zeros(&self, prefix: &str) -> Vec<&'static str> {
         let zeros =
@@ -234,6 +245,16 @@ mod tests {
         let new = listing("limits.document = '2 KiB'\ndomains = ['a.test']\nlimits.nonce_seconds = '5min'");
 
         assert!(old.changes(&new).is_empty());
+    }
+
+    #[test]
+    fn settings_are_alike_by_their_meaning_and_with_their_passwords() {
+        let with_password =
+            |password: &str| listing(&format!("manager.pbxs = {{ password = '{password}' }}"));
+        let spelt_out = listing("manager.pbxs = []\nmanager.reachable_by_forward = 'no'\nmanager.name = 'b'");
+
+        assert_eq!(spelt_out.alike(), listing("").alike());
+        assert_ne!(with_password("a").alike(), with_password("b").alike());
     }
 
     #[test]

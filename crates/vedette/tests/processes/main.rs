@@ -14,6 +14,7 @@ mod members;
 mod office;
 mod roles;
 mod secrecy;
+mod settings;
 mod sites;
 mod splits;
 mod support;

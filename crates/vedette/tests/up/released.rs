@@ -1,5 +1,6 @@
 //! Opens the data folders and backups of releases with this build. The archives and their scripts are in `tests/released`.
 
+mod defaults;
 mod fixture;
 mod http;
 mod level_1;

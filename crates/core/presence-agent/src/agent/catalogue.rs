@@ -16,7 +16,7 @@ use crate::auth::Invalidated;
 use crate::context::AgentOutput;
 use crate::environment::Environment;
 use crate::exchange::{FeedUpdate, ToRouter};
-use crate::shard::{Bound, Level, Shard};
+use crate::shard::{Bound, FoundingSwitch, Level, Shard};
 use crate::values::Now;
 
 /// The requests that wait for a newer catalogue, in their order, each with the time of its arrival.
@@ -40,30 +40,21 @@ impl Agent {
             return;
         }
         let catalogue = self.shard.catalogue().clone();
-        let settings = &self.env.config.settings;
-        // A cluster from before level 4 keeps its earlier defaults. Otherwise an upgrade would change what its users see and
-        // may do.
-        let uses_newer_defaults = self.shard.is_founded_at(Level::FOURTH);
-        let locks_operator_entries = settings.lock_operator_entries.unwrap_or(uses_newer_defaults);
-        let is_strict = self.shard.is_strict();
-        let is_audited = settings.audit.unwrap_or(is_strict);
-        let audits_calls = settings.audit_calls.unwrap_or(is_audited && uses_newer_defaults);
-        let hides_notes = settings.hide_notes_on_screens.unwrap_or(uses_newer_defaults);
-        let takes_customers = settings.customers_from_accounts;
-        let is_supplied = settings.people_from_accounts.unwrap_or(is_strict || takes_customers);
         let concerns_all =
             self.status.has_catalogue && catalogue.version() != self.env.tenancy.catalogue.version();
         let news = news.unwrap_or(CatalogueNews { concerns_all, ..CatalogueNews::default() });
         self.outbox.publish(|| FeedUpdate::Catalogue(Box::new(catalogue.clone()), news.clone()));
         self.adopt_catalogue(catalogue, &news, now);
+        let settings = &self.env.config.settings;
         self.outbox.push(AgentOutput::Catalogue(Box::new(CatalogueState {
             tenancy: self.env.tenancy.clone(),
-            locks_operator_entries,
-            is_audited,
-            audits_calls,
-            hides_notes,
-            is_supplied,
-            takes_customers,
+            locks_operator_entries: settings.is_on(FoundingSwitch::LockOperatorEntries, &self.shard),
+            is_audited: settings.is_on(FoundingSwitch::Audit, &self.shard),
+            audits_calls: settings.is_on(FoundingSwitch::AuditCalls, &self.shard),
+            hides_notes: settings.is_on(FoundingSwitch::HideNotesOnScreens, &self.shard),
+            is_supplied: settings.is_on(FoundingSwitch::PeopleFromAccounts, &self.shard),
+            takes_customers: settings.customers_from_accounts,
+            defaults: (!self.shard.is_new()).then(|| self.shard.defaults()),
         })));
     }
 

@@ -11,6 +11,7 @@ use proto::v1::{AuditEntries, AuditEntry};
 
 use crate::api::Actor;
 use crate::context::Context;
+use crate::shard::FoundingSwitch;
 
 /// The longest detail, in bytes.
 const MAX_DETAIL: usize = 500;
@@ -81,7 +82,7 @@ fn has_later_choice(cx: &Context<'_>, user: &PresentityKey, source: &str) -> boo
 }
 
 fn encoded(cx: &Context<'_>, mut entry: AuditEntry) -> Bytes {
-    if !cx.config.settings.audit.unwrap_or(cx.shard.is_strict()) {
+    if !cx.config.settings.is_on(FoundingSwitch::Audit, cx.shard) {
         return Bytes::new();
     }
     entry.detail.truncate(entry.detail.floor_char_boundary(MAX_DETAIL));

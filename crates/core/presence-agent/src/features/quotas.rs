@@ -8,7 +8,7 @@ use placement::GroupId;
 use crate::config::AgentConfig;
 use crate::context::Outbox;
 use crate::exchange::{FeedUpdate, QuotaCounts};
-use crate::shard::Shard;
+use crate::shard::{FoundingSwitch, Shard};
 
 /// What the listeners have got.
 #[derive(Debug, Default)]
@@ -48,7 +48,7 @@ impl AccountCounts {
 
 /// Returns a name of the groups that share quotas. Level 2 counted in each group, so there these are the parts of one such group.
 pub(crate) fn scope(config: &AgentConfig, shard: &Shard) -> GroupId {
-    if config.settings.quotas_across_groups.unwrap_or(shard.is_strict()) {
+    if config.settings.is_on(FoundingSwitch::QuotasAcrossGroups, shard) {
         GroupId::SYSTEM
     } else {
         shard.first_ancestor().unwrap_or(config.group)

@@ -31,7 +31,7 @@ use crate::auth::{Authorisation, BillingDecision};
 use crate::config::AgentConfig;
 use crate::environment::Environment;
 use crate::mutants::{Mutant, broken};
-use crate::shard::{Presentity, Shard, WatcherStatus};
+use crate::shard::{FoundingSwitch, Presentity, Shard, WatcherStatus};
 use presence::compositor::Contribution;
 use presence::package::EventState;
 
@@ -383,7 +383,7 @@ impl Gate<'_> {
     fn is_other_tenant(&self, billing: &Authorisation) -> bool {
         let own = &billing.tenant;
         let other = &billing.presentity_tenant;
-        let separates = self.env.config.settings.separate_tenants.unwrap_or(self.shard.is_strict());
+        let separates = self.env.config.settings.is_on(FoundingSwitch::SeparateTenants, self.shard);
         separates && !own.is_empty() && !other.is_empty() && !self.env.tenants.may_watch_named(own, other)
     }
 
@@ -436,8 +436,7 @@ impl Gate<'_> {
                 .env
                 .config
                 .settings
-                .confirm_unlisted_watchers
-                .unwrap_or(self.shard.is_strict()),
+                .is_on(FoundingSwitch::ConfirmUnlistedWatchers, self.shard),
         };
         self.caches.rules.permit(
             self.shard,

@@ -21,7 +21,7 @@ use crate::context::pending::{AfterAdmission, AuthorisationPurpose};
 use crate::features::addresses;
 use crate::features::calls::decision::Decisions;
 use crate::gate::{COLLEAGUE, Reader};
-use crate::shard::{HistoryEntry, Level, Presentity, SourceEventKind, WatcherStatus};
+use crate::shard::{FoundingSwitch, HistoryEntry, Presentity, SourceEventKind, WatcherStatus};
 use crate::values::jobs::forward_at_pbx;
 
 /// One watch of one reader.
@@ -93,8 +93,7 @@ pub(crate) fn glance(
     reader: &BoardReader,
     watches: &[BoardAdmission],
 ) -> Vec<Glance> {
-    let shows_ends_and_forwards =
-        cx.config.settings.show_ends_and_forwards.unwrap_or(cx.shard.is_founded_at(Level::FOURTH));
+    let shows_ends_and_forwards = cx.config.settings.is_on(FoundingSwitch::ShowEndsAndForwards, cx.shard);
     let mut offline = None;
     let glance = |watch: &BoardAdmission| {
         let view = View::of(reader, watch);

@@ -7,7 +7,7 @@ use sip::control::Offer;
 use crate::environment::Environment;
 use crate::requests::common::presentity;
 use crate::requests::responses::Refusal;
-use crate::shard::Shard;
+use crate::shard::{FoundingSwitch, Shard};
 
 /// A call to a registered phone.
 #[derive(Debug)]
@@ -24,7 +24,9 @@ impl CallRequest {
                 Err(Refusal::NoCalls("calls between phones need accounts; this server has none"))
             }
             Some(Offer::Phone) => Ok(CallRequest { presentity }),
-            Some(Offer::PhoneIfStrict) if shard.is_strict() => Ok(CallRequest { presentity }),
+            Some(Offer::PhoneByDefault) if shard.defaults().is_on(FoundingSwitch::DirectCalls) => {
+                Ok(CallRequest { presentity })
+            }
             _ => Err(Refusal::NoCalls(
                 "calls are off; set dispatcher.direct_calls = true, or name a PBX in dispatcher.upstream",
             )),

@@ -346,15 +346,15 @@ fn warning(why: &str) -> String {
 /// does not serve. Dispatchers, and load balancers in their place, send OPTIONS four times per second; a refusal
 /// takes this manager out of use.
 ///
-/// `obstacle` is why this server does not serve, if so. Dispatchers log it. `uses_newer_defaults`: the cluster was founded
-/// at level 4 or later, which changes defaults of the dispatcher.
+/// `obstacle` is why this server does not serve, if so. Dispatchers log it. `limits_wrong_passwords` is the cluster's default for
+/// that setting of the dispatcher.
 pub(crate) fn answer_options(
     request: &Message,
     to_tag: &str,
     env: &Environment,
     obstacle: Option<&'static str>,
     leads: bool,
-    uses_newer_defaults: bool,
+    limits_wrong_passwords: bool,
 ) -> Bytes {
     if let Some(reason) = obstacle {
         return refused(request, to_tag, &Refusal::NotServing(reason));
@@ -367,8 +367,11 @@ pub(crate) fn answer_options(
     }
     let response = ResponseWriter::new(request, 200).to_tag(to_tag);
     let response = if leads { response.header(sip::LEADS, "all") } else { response };
-    let response =
-        if uses_newer_defaults { response.header(sip::control::FOUNDED_AT_4, "yes") } else { response };
+    let response = if limits_wrong_passwords {
+        response.header(sip::control::LIMITS_WRONG_PASSWORDS, "yes")
+    } else {
+        response
+    };
     response
         .header("Allow", presence::package::ALLOW)
         .header("Allow-Events", presence::package::allow_events())

@@ -12,7 +12,7 @@ use sip::{Message, Signed};
 use tracing::debug;
 
 use crate::context::Context;
-use crate::shard::{Level, route_uri, route_user};
+use crate::shard::{FoundingSwitch, route_uri, route_user};
 
 /// Returns whether a request is such a report. A request that looks signed gets this far only with a valid signature.
 pub(super) fn is_report(request: &Message) -> bool {
@@ -21,7 +21,7 @@ pub(super) fn is_report(request: &Message) -> bool {
 
 /// Returns whether this cluster records a finding.
 pub(super) fn is_wanted(cx: &Context<'_>, finding: BindingFinding) -> bool {
-    let ends_dead_flows = cx.config.settings.end_dead_flows.unwrap_or(cx.shard.is_founded_at(Level::FOURTH));
+    let ends_dead_flows = cx.config.settings.is_on(FoundingSwitch::EndDeadFlows, cx.shard);
     finding != BindingFinding::FlowDead || ends_dead_flows
 }
 

@@ -44,7 +44,7 @@ use crate::requests::responses::{self, Refusal};
 use crate::server::quota_wait::QuotaWait;
 use crate::server::responder::Responder;
 use crate::server::senders::Senders;
-use crate::shard::{Bound, Level};
+use crate::shard::{Bound, FoundingSwitch};
 use crate::values::LinkId;
 
 /// The parts of the agent that a SIP request can change, during one input.
@@ -164,9 +164,10 @@ impl Server<'_> {
             // Only the ping of a dispatcher gets details of the cluster. The OPTIONS of a phone has a second Via.
             let is_ping = checked.via_below.is_none();
             let leads = is_ping && cx.status.leads;
-            let uses_newer_defaults = is_ping && cx.shard.is_founded_at(Level::FOURTH);
+            let limits_wrong_passwords =
+                is_ping && cx.shard.defaults().is_on(FoundingSwitch::LimitWrongPasswords);
             let bytes =
-                responses::answer_options(&request, &to_tag, cx.env, obstacle, leads, uses_newer_defaults);
+                responses::answer_options(&request, &to_tag, cx.env, obstacle, leads, limits_wrong_passwords);
             return cx.outbox.push(AgentOutput::Respond { link, bytes });
         }
         let called = match called_user(&request, cx.env) {

@@ -36,7 +36,7 @@ impl PbxSide {
             Method::Invite if !has_upstream() && is_first() && !is_feature() => {
                 match presence.settings.direct_calls {
                     Some(is_on) => is_on.then_some(Offer::Phone),
-                    None => Some(Offer::PhoneIfStrict),
+                    None => Some(Offer::PhoneByDefault),
                 }
             }
             _ => None,

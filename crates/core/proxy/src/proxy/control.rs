@@ -199,7 +199,7 @@ impl Proxy {
         self.pbxs.awaits_upstreams
     }
 
-    /// Limits wrong passwords unless the settings decide. That is the default of a cluster that was founded at level 4 or later.
+    /// Limits wrong passwords unless the settings decide. Only the managers know whether that is the default of the cluster.
     pub fn limit_wrong_passwords_by_default(&mut self) {
         self.pbxs.limits_wrong_passwords_by_default = true;
     }

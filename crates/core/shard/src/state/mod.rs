@@ -50,6 +50,7 @@ use slots::Slots;
 pub use snapshot::{BadSnapshot, ShardSnapshot};
 
 use crate::bound::Bound;
+use crate::defaults::FoundingDefaults;
 use crate::level::{Capability, Level};
 use crate::records::presentity::{Changed, Expired};
 use crate::records::shared_text::SharedText;
@@ -70,10 +71,7 @@ pub struct Shard {
     calendar: v1::CalendarClock,
     position: Position,
     level: Level,
-    /// The group was founded at level 3 or later; see [`Shard::is_strict`].
-    is_strict: bool,
-    /// Recorded from level 4 on.
-    founded_level: Level,
+    defaults: FoundingDefaults,
     uploads: Uploads,
     catalogue: Catalogue,
     recorded: RecordedCatalogue,
@@ -252,11 +250,8 @@ impl Shard {
         self.level = self.level.max(level);
         // A restored backup has no nodes either, but it has records. It must keep the defaults on which its users rely.
         let is_founding = self.is_new() && self.slots.values().next().is_none();
-        if is_founding && self.level >= Level::THIRD {
-            self.is_strict = true;
-        }
-        if is_founding && self.level >= Level::FOURTH {
-            self.founded_level = self.level;
+        if is_founding {
+            self.defaults.record(self.level);
         }
     }
 
@@ -285,15 +280,8 @@ impl Shard {
         self.level
     }
 
-    /// Returns whether the rules that refuse more than level 2 did are on by default, because no user relies on their absence.
-    pub fn is_strict(&self) -> bool {
-        self.is_strict
-    }
-
-    /// Returns whether the group was founded at this level or a later one, and so has the defaults that the level adds. Only
-    /// for level 4 and above; [`Self::is_strict`] answers for level 3.
-    pub fn is_founded_at(&self, level: Level) -> bool {
-        self.founded_level >= level
+    pub fn defaults(&self) -> FoundingDefaults {
+        self.defaults
     }
 
     /// Returns whether the Boot of this start of a manager is in the log.

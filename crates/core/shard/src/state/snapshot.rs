@@ -21,6 +21,7 @@ use super::checksums::Checksums;
 use super::documents::Uploads;
 use super::slots::{SlotState, Slots, Tombstone};
 use super::{NodeState, Shard};
+use crate::defaults::FoundingDefaults;
 use crate::level::Level;
 use crate::records::presentity::{binding_report, own};
 use crate::records::shared_text::SharedText;
@@ -72,8 +73,6 @@ impl Shard {
             nodes: nodes.collect(),
             checksums: self.checksums.records(),
             level: self.level.recorded(),
-            is_strict: self.is_strict,
-            founded_level: self.founded_level.recorded(),
             uploads: self.uploads.records(),
             erased: self.erased,
             catalogue: self.catalogue_header(),
@@ -81,6 +80,7 @@ impl Shard {
             stale_seconds: self.stale_seconds,
             moved: self.moved_records(),
             births: self.births.clone(),
+            ..self.defaults.header()
         }
     }
 
@@ -109,11 +109,10 @@ impl Shard {
     }
 
     pub(super) fn restore_header(&mut self, header: v1::ShardHeader) {
+        self.defaults = FoundingDefaults::restored(&header);
         self.stamp = Timestamp(header.stamp);
         self.calendar = header.calendar.unwrap_or_default();
         self.level = Level::new(header.level);
-        self.is_strict = header.is_strict;
-        self.founded_level = Level::new(header.founded_level);
         self.erased = header.erased;
         self.restore_catalogue_header(header.catalogue.unwrap_or_default());
         self.expires_from = Timestamp(header.expires_from);

@@ -72,7 +72,7 @@ impl ClusterApi {
         let mut observations = verdict::Observations::of(&managers);
         let is_operator = self.gate.access.check::<op::Vitals>(caller).is_ok();
         if !is_operator {
-            // Every reader learns whether the cluster is well, but only the operator sees the processes, and names and reasons of work.
+            // Every reader learns whether the cluster is well, but only the operator sees the processes, the settings, and names and reasons of work.
             observations.hide_addresses();
             observations.hide_tenants();
             for work in &mut observations.failing_work {
@@ -80,6 +80,9 @@ impl ClusterApi {
                 work.reason.clear();
             }
             for node in managers.iter_mut().filter_map(|(_, answer)| answer.as_mut().ok()) {
+                if let Some(observed) = &mut node.observed {
+                    observed.settings.clear();
+                }
                 node.work.retain(|work| work.name.is_empty() && !work.is_of_tenant);
                 let reasons = node.work.iter_mut().filter_map(|work| work.health.as_mut());
                 reasons.for_each(|health| (health.last_error, health.passed_over) = Default::default());

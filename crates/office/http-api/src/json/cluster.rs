@@ -20,6 +20,10 @@ pub struct ClusterStatus {
     /// The work in the background. Without the operator's token only billing and backups, and no reasons.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub work: Vec<super::Work>,
+    /// The settings whose default depends on the release that founded the cluster. Only with the operator's token; absent before version
+    /// 0.6.0.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub settings: Vec<super::FoundingSetting>,
 }
 
 impl ClusterStatus {
@@ -31,13 +35,14 @@ impl ClusterStatus {
 
     pub fn with_verdict(answers: Vec<StatusAnswer>, verdict: super::Verdict) -> ClusterStatus {
         let work = super::Work::of(answers.iter().filter_map(|(_, answer)| answer.as_ref().ok()));
+        let settings = super::FoundingSetting::all(&answers, &verdict);
         let managers = answers.into_iter().map(|(address, answer)| match answer {
             Ok(status) => {
                 ManagerStatus { address, reachable: true, error: None, status: Some(status.into()) }
             }
             Err(reason) => ManagerStatus { address, reachable: false, error: Some(reason), status: None },
         });
-        ClusterStatus { verdict: Some(verdict), managers: managers.collect(), work }
+        ClusterStatus { verdict: Some(verdict), managers: managers.collect(), work, settings }
     }
 }
 

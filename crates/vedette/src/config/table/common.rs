@@ -102,7 +102,7 @@ pub const LOG: &[Setting] = rows! {
     /// OTEL_EXPORTER_OTLP_PROTOCOL is not "grpc". Without a URL nothing is traced.
     "log.otlp": Url, example(r#""http://collector:4317""#);
     /// The fraction of requests that is traced, from 0 to 1; the same for all roles, so that traces are complete.
-    "log.trace_ratio": Number, default("0.001");
+    "log.trace_ratio": Number, default("0.001"), alike();
 };
 
 const TENANT: &[Setting] = rows! {

@@ -54,9 +54,9 @@ pub const SETTINGS: &[Setting] = rows! {
     /// The Contact that the upstream gets in a REGISTER: the phone's with a token that names the user ("token"), the dispatcher's address
     /// with that token, for an upstream that knows neither Path nor NAT ("address"), or the phone's ("unchanged").
     "dispatcher.upstream_contact": Word(&["token", "address", "unchanged"]), default(r#""token""#);
-    /// Whether passwords that an upstream refuses count against limits.wrong_passwords [default: in a cluster that was founded at level 4 or later].
+    /// Whether passwords that an upstream refuses count against limits.wrong_passwords.
     "dispatcher.limit_wrong_passwords": Switch, example("true");
-    /// Whether phones call each other in a domain without an upstream [default: in a cluster that was founded at level 3 or later].
+    /// Whether phones call each other in a domain without an upstream.
     "dispatcher.direct_calls": Switch, example("true");
     /// SUBSCRIBE and PUBLISH go to the managers for the packages presence and dialog and their watchers, and to the upstream for all others, because the PBX has
     /// the mailboxes. These packages stay with the managers too.

@@ -69,41 +69,32 @@ pub const SETTINGS: &[Setting] = rows! {
     "manager.end_on_timeout": Switch, default("false");
     /// Whether lamps (Event: dialog) tell the users of the same domain who the other party of a call is. Users see it of their own calls.
     "manager.expose_remote": Switch, default("false");
-    /// Whether a watcher waits for approval if a client has stored the presentity's rules (XCAP) and no rule matches the watcher
-    /// [default: in a cluster that was founded at level 3 or later]. Set it alike at all managers.
-    "manager.confirm_unlisted_watchers": Switch, example("true");
-    /// Whether accounts to which billing gives different tenants are refused each other's presence [default: in a cluster that was
-    /// founded at level 3 or later]. Set it alike at all managers.
-    "manager.separate_tenants": Switch, example("true");
-    /// Whether the audit log has the changes of rules, forwards and statuses, and the log-ins, besides the changes of the directory
-    /// [default: in a cluster that was founded at level 3 or later]. Set it alike at all managers.
-    "manager.audit": Switch, example("true");
-    /// Whether the audit log has the calls and pickups that the API and the pages start, with their numbers [default: with
-    /// `manager.audit` in a cluster that was founded at level 4 or later]. Set it alike at all managers.
-    "manager.audit_calls": Switch, example("true");
-    /// Whether a screen gets the notes of people only if its token says so [default: in a cluster that was founded at level 4 or
-    /// later]. Set it alike at all managers.
-    "manager.hide_notes_on_screens": Switch, example("true");
-    /// Whether the tiles of the pages show until when a status lasts, and that calls are forwarded [default: in a cluster that was
-    /// founded at level 4 or later]. Set it alike at all managers.
-    "manager.show_ends_and_forwards": Switch, example("true");
-    /// Whether the directory gets its people from the accounts file or billing [default: in a cluster that was founded at level 3 or
-    /// later]. Set it alike at all managers.
-    "manager.people_from_accounts": Switch, example("true");
+    /// Whether a watcher waits for approval if a client has stored the presentity's rules (XCAP) and no rule matches the watcher.
+    "manager.confirm_unlisted_watchers": Switch, example("true"), alike();
+    /// Whether accounts to which billing gives different tenants are refused each other's presence.
+    "manager.separate_tenants": Switch, example("true"), alike();
+    /// Whether the audit log has the changes of rules, forwards and statuses, and the log-ins, besides the changes of the directory.
+    "manager.audit": Switch, example("true"), alike();
+    /// Whether the audit log has the calls and pickups that the API and the pages start, with their numbers. If it is not set,
+    /// `manager.audit = false` turns it off too.
+    "manager.audit_calls": Switch, example("true"), alike();
+    /// Whether a screen gets the notes of people only if its token says so.
+    "manager.hide_notes_on_screens": Switch, example("true"), alike();
+    /// Whether the tiles of the pages show until when a status lasts, and that calls are forwarded.
+    "manager.show_ends_and_forwards": Switch, example("true"), alike();
+    /// Whether the directory gets its people from the accounts file or billing.
+    "manager.people_from_accounts": Switch, example("true"), alike();
     /// Whether the list of those accounts adds customers: a domain that is not served goes to the one tenant that all its accounts name
-    /// (docs/customers.md). It turns `manager.people_from_accounts` on. Set it alike at all managers.
-    "manager.customers_from_accounts": Switch, default("false");
-    /// Whether the limit of an account's subscriptions counts across the groups of `groups` [default: in a cluster that was founded at
-    /// level 3 or later]. Set it alike at all managers. The parts of a split group always share the limit.
-    "manager.quotas_across_groups": Switch, example("true");
+    /// (docs/customers.md). It turns `manager.people_from_accounts` on.
+    "manager.customers_from_accounts": Switch, default("false"), alike();
+    /// Whether the limit of an account's subscriptions counts across the groups of `groups`. The parts of a split group always share the limit.
+    "manager.quotas_across_groups": Switch, example("true"), alike();
     /// Whether a phone without push counts as offline 32 s after its connection closed, or after it stopped answering the PBX's OPTIONS.
-    /// Off by default in a cluster that was founded below level 4.
-    "manager.end_dead_flows": Switch, example("true");
+    "manager.end_dead_flows": Switch, example("true"), alike();
     /// Whether only the operator changes the forbidden targets, tokens, connectors and PBXs that the operator has set for a tenant.
-    /// Off by default in a cluster that was founded below level 4.
-    "manager.lock_operator_entries": Switch, example("true");
-    /// Whether a user without a phone shows as reachable if a forward without hours takes all calls then. Set it alike at all managers.
-    "manager.reachable_by_forward": Switch, default("false");
+    "manager.lock_operator_entries": Switch, example("true"), alike();
+    /// Whether a user without a phone shows as reachable if a forward without hours takes all calls then.
+    "manager.reachable_by_forward": Switch, default("false"), alike();
     /// A SUBSCRIBE to the mailbox with this name means the subscriber's own mailbox.
     "manager.voicemail_code": Text, default(r#""*97""#);
     /// Whether registered phones get the state of their mailbox without a SUBSCRIBE.
@@ -136,9 +127,9 @@ pub const SETTINGS: &[Setting] = rows! {
     /// After an upgrade the cluster keeps the behaviour of the older release until every manager has run the newer one for this time. Until
     /// then each manager can be downgraded. `vedette ctl upgrade finish` ends the period at once. 0: only that command ends it.
     "manager.finish_upgrade_seconds": Time(TimeUnit::Seconds), default("3600");
-    /// The PBX of a domain; the same at all managers. It wins over one from the
-    /// API. Names are looked up at dispatcher.dns, and SIP over TLS trusts dispatcher.upstream_ca. docs/pbx-reference.md has all settings.
-    "manager.pbxs": List(&Table(PBX)), reloadable(), block(r#"
+    /// The PBX of a domain. It wins over one from the API. Names are looked up at dispatcher.dns, and SIP over TLS trusts
+    /// dispatcher.upstream_ca. docs/pbx-reference.md has all settings.
+    "manager.pbxs": List(&Table(PBX)), reloadable(), alike(), block(r#"
 [[manager.pbxs]]
 domain = "vedette.test"
 server = "pbx.example.com"    # or host:port, or a URI such as "sip:pbx.example.com;transport=tcp"
@@ -150,7 +141,7 @@ password = "..."              # or password_file
 always = ["701", "*280"]      # names that are subscribed to without a watcher
 ami = { server = "pbx.example.com:5038", user = "vedette", password = "..." }"#);
     /// Connectors report states to other systems; docs/connectors.md has the settings of each kind.
-    "manager.connectors": List(&Table(CONNECTOR)), block(r#"
+    "manager.connectors": List(&Table(CONNECTOR)), alike(), block(r#"
 [[manager.connectors]]
 name = "crm"
 kind = "webhook"

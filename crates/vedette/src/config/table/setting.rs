@@ -1,6 +1,7 @@
 //! A row of the table: what is known about one setting.
 
 use notation::TimeUnit;
+use presence_agent::shard::FoundingSwitch;
 use serde::Deserialize;
 use serde_json::Value as Json;
 use settings::Value;
@@ -21,6 +22,8 @@ pub struct Setting {
     pub privacy: Privacy,
     /// Whether every role that uses the setting applies a change while it runs.
     pub is_reloadable: bool,
+    /// Whether all managers need the same value. The status names such a setting if they differ.
+    pub is_alike: bool,
     /// The roles that use the setting, if they differ from those of its section.
     pub(super) own_readers: Option<&'static [Reader]>,
 }
@@ -115,6 +118,7 @@ impl Setting {
             refuses_zero: false,
             privacy: Privacy::Public,
             is_reloadable: false,
+            is_alike: false,
             own_readers: None,
         }
     }
@@ -163,15 +167,27 @@ impl Setting {
         Setting { is_reloadable: true, ..self }
     }
 
+    pub const fn alike(self) -> Setting {
+        Setting { is_alike: true, ..self }
+    }
+
     pub const fn read_by(self, readers: &'static [Reader]) -> Setting {
         Setting { own_readers: Some(readers), ..self }
     }
 
-    /// Returns the help, followed by a line with the floor and whether the setting is reloaded.
+    /// Returns the help, followed by a line with what the other columns say.
     pub fn description(&self) -> String {
         let mut notes = Vec::new();
         if self.floor > 0 {
             notes.push(format!("At least {}.", self.kind.quantity(self.floor)));
+        }
+        if FoundingSwitch::ALL.iter().any(|(_, key)| *key == self.key) {
+            notes.push(
+                "The default depends on the release that founded the cluster (docs/settings.md).".to_owned(),
+            );
+        }
+        if self.is_alike {
+            notes.push("Set it alike at all managers.".to_owned());
         }
         if self.is_reloadable {
             notes.push("A change needs no restart.".to_owned());

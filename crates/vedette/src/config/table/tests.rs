@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use notation::TimeUnit;
+use presence_agent::shard::FoundingSwitch;
 use serde::Deserialize;
 use sip::digest::Algorithm;
 
@@ -156,6 +157,31 @@ fn a_placeholder_in_any_text_gets_a_warning() {
 
             assert!(warnings.concat().starts_with(&format!("`{key}` has a placeholder")), "{key}");
         }
+    }
+}
+
+#[test]
+fn a_setting_that_must_be_alike_says_so_by_its_mark() {
+    for setting in all() {
+        let help = setting.description().replace('\n', " ").to_lowercase();
+        let says_so = ["alike", "same at all managers", "same at every manager", "same for all roles"];
+        let is_switch = FoundingSwitch::ALL.iter().any(|(_, key)| *key == setting.key);
+
+        let must_be_alike = says_so.iter().any(|words| help.contains(words))
+            || is_switch && setting.key.starts_with("manager.");
+
+        assert!(setting.is_alike || !must_be_alike, "{} lacks `alike()`", setting.key);
+    }
+}
+
+#[test]
+fn each_switch_of_the_founding_is_read_from_the_setting_with_its_key() {
+    for (switch, key) in FoundingSwitch::ALL {
+        let agent = with(&[&format!("{key}=true")]).unwrap().manager.agent;
+
+        let written = FoundingSwitch::ALL.into_iter().find(|(other, _)| agent.written(*other).is_some());
+
+        assert_eq!(written, key.starts_with("manager.").then_some((switch, key)));
     }
 }
 

@@ -13,11 +13,12 @@ use test_kit::{Server, free_address};
 
 use super::http::{TOKEN, WebServer};
 use super::office::Office;
-use super::unpack;
+use super::{defaults, unpack};
 use crate::VEDETTE;
 
 /// The unpacked archive, and the phones and the web server at the addresses that its data contains.
 pub struct Fixture {
+    archive: String,
     folder: TempDir,
     sip: SocketAddr,
     pub offices: Vec<Office>,
@@ -40,7 +41,17 @@ impl Fixture {
         let (sip, web) = (address(&known["sip"]), WebServer::start(address(&known["web"])));
         let offices = (1..).zip(known["offices"].as_array().expect("a list"));
         let offices = offices.map(|(number, known)| Office::new(number, known, sip)).collect();
-        Fixture { folder, sip, offices, settings: "", accounts: String::new(), web, _addresses: addresses }
+        let archive = archive.to_owned();
+        Fixture {
+            archive,
+            folder,
+            sip,
+            offices,
+            settings: "",
+            accounts: String::new(),
+            web,
+            _addresses: addresses,
+        }
     }
 
     pub fn start(&self) -> Server {
@@ -61,6 +72,7 @@ impl Fixture {
 
     pub fn assert_contents(&self, server: &Server) {
         self.offices.iter().for_each(|office| office.assert_contents(server, self.web.address));
+        defaults::assert_kept(server, &self.archive, self.settings);
     }
 
     pub fn assert_whole_record(&self, server: &Server) {

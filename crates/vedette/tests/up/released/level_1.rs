@@ -5,7 +5,9 @@ use std::path::Path;
 use test_kit::{Dialog, Phone, Server, free_address, tag};
 use toml::Table;
 
-use super::{assert_upgrade_unfinished, back_up, finish_upgrade, restore, restore_in_place, unpack};
+use super::{
+    assert_upgrade_unfinished, back_up, defaults, finish_upgrade, restore, restore_in_place, unpack,
+};
 use crate::VEDETTE;
 
 #[test]
@@ -80,6 +82,7 @@ struct Known {
 
 impl Known {
     fn assert_complete(&mut self, server: &Server, alice: &mut Phone, bob: &mut Phone) {
+        defaults::assert_kept(server, "f011ab3.tar.gz", "");
         let shows = |words: &[&str], texts: &[&str]| {
             let shown = server.ctl(words);
             texts.iter().for_each(|text| assert!(shown.contains(text), "{words:?}, {text}: {shown}"));
