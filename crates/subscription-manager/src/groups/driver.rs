@@ -1,5 +1,6 @@
 //! The driver of a group: owns its agent, passes inputs to it, and performs its outputs.
 
+mod log;
 mod shell;
 
 use std::collections::BTreeMap;
@@ -20,15 +21,14 @@ use presence_agent::api::{AgentCounts, ApiRequest, ApiTicket, CatalogueState};
 use presence_agent::driver::{self, Shell};
 use presence_agent::exchange::{FromRouter, RoutedCall};
 use presence_agent::shard::Shard;
-use presence_agent::{
-    Agent, Bound, Inheritance, LeaderView, LinkId, LogEntry, Now, ProxyWays, Silence, Ticket,
-};
+use presence_agent::{Agent, Bound, Inheritance, LinkId, Now, ProxyWays, Ticket};
 use router::AgentStatus;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use self::shell::{Clock, ManagerShell};
+use self::log::Clock;
+use self::shell::ManagerShell;
 use crate::config::{Auth, ManagerConfig};
 use crate::groups::api_link::MemberApi;
 use crate::groups::office::{KnownPbxs, Office};
@@ -127,7 +127,8 @@ impl Driver {
     ) -> Option<Driver> {
         let Neighbours { api, office, shortage, customers, recorder, catalogues } = neighbours;
         let MemberApi { topology, demux, .. } = &**api;
-        let clock = Clock::start();
+        // All agents count from the same time, so their periodic work shares a wake-up.
+        let clock = Clock::since(runtime::started());
         let id = group.id();
         let agent_config = agent_config(config, &customers.borrow(), &group, api);
         let mut agent = Agent::new(agent_config, clock.now(&group, 0));
@@ -259,7 +260,9 @@ impl Driver {
                 Wakeup::Timer => {}
             }
             if Instant::now() >= self.shell.clock.at(self.agent.poll_timeout()) {
-                self.handle_timeout(self.now());
+                let now = self.now();
+                let topology = self.topology.borrow().clone();
+                log::handle_timeout(&mut self.agent, &self.shell.group, &topology, now);
             }
         }
     }
@@ -389,21 +392,6 @@ impl Driver {
         }
     }
 
-    fn handle_timeout(&mut self, now: Now) {
-        let Some(leading) = self.shell.group.leading() else { return self.agent.handle_timeout(now, None) };
-        let topology = self.topology.borrow().clone();
-        let silence = |(node, lease)| {
-            let member = topology.members.get(&node);
-            let incarnation = member.map_or(0, |member| member.incarnation);
-            let rank = member.map_or(node, |member| rendezvous::rank_of(&member.name));
-            Silence { node, lease, incarnation, rank }
-        };
-        let silences: Vec<_> = leading.leases.into_iter().map(silence).collect();
-        let withdrawn: Vec<_> = topology.withdrawn_from(self.shell.group.id()).collect();
-        let leading = LeaderView { term: leading.term, silences: &silences, withdrawn: &withdrawn };
-        self.agent.handle_timeout(now, Some(leading));
-    }
-
     async fn take_events(&mut self, first: GroupEvent, woken_at: Instant) {
         let mut first = Some(first);
         for _ in 0..=BATCH {
@@ -457,7 +445,7 @@ impl Driver {
     }
 
     fn apply(&mut self, entry: cluster::CommittedEntry, now: Now) {
-        let entry = self.entry(entry);
+        let entry = log::entry(&self.shell.group, entry);
         self.shell.meters.committed(&entry);
         let agent = &mut self.agent;
         self.shell.tracer.timed(entry.index, || agent.handle_entry(entry, now));
@@ -488,23 +476,6 @@ impl Driver {
         self.shell
             .boards
             .handle_changes_in(|slot| self.agent.slots().group_of(slot) == self.shell.group.id());
-    }
-
-    /// Converts a log entry. Commands proposed by this start of this node get their tickets.
-    fn entry(&self, entry: cluster::CommittedEntry) -> LogEntry {
-        let me = self.shell.group.node();
-        let start = self.shell.group.incarnation();
-        let commands = entry.commands.into_iter().map(|submitted| {
-            let mine = submitted.origin == me && submitted.incarnation == start;
-            (mine.then_some(Ticket(submitted.ticket)), submitted.command)
-        });
-        LogEntry {
-            index: entry.index,
-            term: entry.term,
-            stamp: Timestamp(entry.stamp.log),
-            calendar: entry.stamp.calendar,
-            commands: commands.collect(),
-        }
     }
 
     /// The entries up to a snapshot leave the log, so their changes must be on the disk before it is written. If the

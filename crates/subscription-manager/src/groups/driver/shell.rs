@@ -2,25 +2,23 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use cluster::Group;
 use document_kinds::DocumentKind;
 use metrics::counter;
 use placement::{GroupId, PresentityKey, Urgency};
-use presence::time::Timestamp;
 use presence_agent::api::{ApiReply, ApiTicket, CatalogueState};
 use presence_agent::auth::{Authorisation, AuthorisationPriority, AuthorisationRequest};
 use presence_agent::driver::Shell;
 use presence_agent::exchange::{FeedUpdate, ToRouter};
 use presence_agent::{Agent, AgentOutput, MetricEvent, Now, Ticket};
 use router::GroupRoutes;
-use sip::Instant;
 use tls::LogLimit;
 use tokio::sync::{oneshot, watch};
 use tracing::{error, warn};
 
+use super::log::Clock;
 use crate::groups::office::{GroupJobs, Office};
 use crate::history::writer::HistoryWriter;
 use crate::links::billing::{self, AuthLink};
@@ -54,12 +52,6 @@ pub struct ManagerShell {
     pub history: HistoryWriter,
     pub tracer: Tracer,
     pub meters: Meters,
-}
-
-/// Provides the time for an agent.
-#[derive(Clone, Copy)]
-pub struct Clock {
-    started: std::time::Instant,
 }
 
 impl Shell for ManagerShell {
@@ -180,30 +172,6 @@ impl ManagerShell {
                 router.handle_agent(self.group.id(), message, now);
             }
         });
-    }
-}
-
-impl Clock {
-    pub fn start() -> Clock {
-        // All agents count from the same time, so their periodic work shares a wake-up.
-        Clock { started: runtime::started() }
-    }
-
-    /// Returns the time for an agent that has applied the entries of `group` up to `applied`.
-    pub fn now(&self, group: &Group, applied: u64) -> Now {
-        let since_start =
-            |at: std::time::Instant| at.saturating_duration_since(self.started).as_millis() as u64;
-        Now {
-            monotonic: Instant(since_start(std::time::Instant::now())),
-            log: Timestamp(group.now().log),
-            unix: group.wall_time() / 1_000,
-            lease: Instant(group.lease_until(applied).map_or(0, since_start)),
-        }
-    }
-
-    /// Converts to the clock of the runtime.
-    pub fn at(&self, instant: Instant) -> tokio::time::Instant {
-        (self.started + Duration::from_millis(instant.0)).into()
     }
 }
 
