@@ -4,6 +4,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+/// Only the twins in `tests/sim` have the feature.
+const NOT_IN_A_SERVER: [&str; 3] =
+    ["#[cfg(test)]", r#"#[cfg(feature = "mutants")]"#, r#"#[cfg(any(test, feature = "mutants"))]"#];
+
 /// For each importing and imported module, the places of the imports.
 pub struct Imports(BTreeMap<(String, String), BTreeSet<String>>);
 
@@ -93,12 +97,12 @@ fn declared_modules(code: &str) -> impl Iterator<Item = &str> {
     code.lines().filter_map(|line| line.split_once("mod ")?.1.strip_suffix(';'))
 }
 
-/// Removes the comments, and the items that are marked `#[cfg(test)]`.
+/// Removes the comments, and the items that no server contains.
 pub fn production_code(text: &str) -> String {
     let mut code = String::new();
     let mut lines = text.lines().filter(|line| !line.trim_start().starts_with("//"));
     while let Some(line) = lines.next() {
-        if let Some(indentation) = line.strip_suffix("#[cfg(test)]") {
+        if let Some(indentation) = NOT_IN_A_SERVER.iter().find_map(|mark| line.strip_suffix(mark)) {
             let ends_item = |line: &str| !line.starts_with(' ') && line.ends_with([';', '}', ',']);
             lines.find(|line| line.strip_prefix(indentation).is_some_and(ends_item));
         } else {

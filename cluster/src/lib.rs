@@ -41,6 +41,10 @@ mod random;
 mod secrets;
 #[cfg(test)]
 mod simulation;
+// Only the twin of this crate in `tests/sim` has the feature.
+#[cfg(feature = "mutants")]
+#[path = "simulation/exported.rs"]
+pub mod simulation;
 mod snapshots;
 mod start_error;
 mod topology;

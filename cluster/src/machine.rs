@@ -1,13 +1,13 @@
 //! What a node uses of its machine besides files: the wall clock, threads and connections. The monotonic clock is tokio's.
 //!
-//! In the tests of this crate, a host of the `simulation` can take the place of each.
+//! In the tests of this crate and in `tests/sim`, a host of the `simulation` can take the place of each.
 
 use std::io;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tonic::transport::{Channel, Endpoint};
 
-#[cfg(test)]
+#[cfg(any(test, feature = "mutants"))]
 use crate::simulation::Machine;
 
 /// Nice value of a thread that must not delay requests.
@@ -20,7 +20,7 @@ const KEEP_ALIVE_WAIT: Duration = Duration::from_secs(2);
 
 /// Returns the time of the wall clock, in milliseconds since the Unix epoch.
 pub fn wall() -> u64 {
-    #[cfg(test)]
+    #[cfg(any(test, feature = "mutants"))]
     if let Some(machine) = Machine::current() {
         return machine.wall();
     }
@@ -31,7 +31,7 @@ pub fn wall() -> u64 {
 
 /// Runs work on a thread that may block. A panic is an error.
 pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> io::Result<T> {
-    #[cfg(test)]
+    #[cfg(any(test, feature = "mutants"))]
     if let Some(machine) = Machine::current() {
         return Ok(machine.blocking(work).await);
     }
@@ -40,7 +40,7 @@ pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stat
 
 /// Starts work of seconds on a thread with a lower priority.
 pub fn in_background(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<()> {
-    #[cfg(test)]
+    #[cfg(any(test, feature = "mutants"))]
     if let Some(machine) = Machine::current() {
         machine.in_background(name, work);
         return Ok(());
@@ -55,7 +55,7 @@ pub fn in_background(name: &str, work: impl FnOnce() + Send + 'static) -> io::Re
 
 /// Returns a channel that connects when it is used.
 pub fn channel(endpoint: &Endpoint, connector: tls::StreamConnector) -> Channel {
-    #[cfg(test)]
+    #[cfg(any(test, feature = "mutants"))]
     if let Some(machine) = Machine::current() {
         return endpoint.connect_with_connector_lazy(machine.connector());
     }

@@ -5,8 +5,13 @@ pub enum Planted {
     /// A record counts as committed on two of five voters.
     CommitsWithoutMajority,
     /// A leader sends a record before it has synced it, and counts its own copy for the majority.
-    #[cfg(test)]
+    #[cfg(any(test, feature = "mutants"))]
     SentBeforeSync,
+    /// Every node acknowledges a record before it has synced the record.
+    #[cfg(any(test, feature = "mutants"))]
+    AcknowledgedBeforeSync,
+    /// A lease lasts a second longer than the other nodes assume.
+    LongLease,
     /// A leader's own lease needs no answer of a follower.
     LeaseWithoutMajority,
     /// A follower counts its lease from the arrival of an append, however long that has waited in the socket.
@@ -64,19 +69,20 @@ pub enum Planted {
 }
 
 impl Planted {
-    #[cfg(not(test))]
+    #[cfg(not(any(test, feature = "mutants")))]
     pub const fn is_on(self) -> bool {
         false
     }
 
-    #[cfg(test)]
+    #[cfg(any(test, feature = "mutants"))]
     pub fn is_on(self) -> bool {
-        crate::simulation::PLANTED.get() == Some(self)
+        crate::simulation::process::PLANTED.get() == Some(self)
     }
 
-    /// Returns whether the fault is planted and this node runs the calling code.
-    #[cfg(test)]
-    pub fn is_on_at(self, node: placement::NodeId) -> bool {
-        self.is_on() && crate::simulation::Machine::current().is_some_and(|machine| machine.runs(node))
+    /// Returns whether the node that runs the calling code acknowledges a record of this leader before its sync.
+    #[cfg(any(test, feature = "mutants"))]
+    pub fn skips_sync(leader: placement::NodeId) -> bool {
+        let leads = || crate::simulation::Machine::current().is_some_and(|machine| machine.runs(leader));
+        Planted::AcknowledgedBeforeSync.is_on() || (Planted::SentBeforeSync.is_on() && leads())
     }
 }

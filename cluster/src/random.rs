@@ -19,7 +19,7 @@ impl SeededRandom {
     }
 }
 
-#[cfg(test)]
+#[cfg(any(test, feature = "mutants"))]
 impl SeededRandom {
     pub fn position(&mut self, len: usize) -> usize {
         self.below(len as u64) as usize

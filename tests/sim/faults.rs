@@ -30,7 +30,8 @@ pub enum Fault {
         dispatcher: usize,
         node: usize,
     },
-    /// The commands of a node hang on the way to their leader, also those that the node has reported as lost.
+    /// The commands of a node hang on the way to their leader, also those that the node has reported as lost. In the real
+    /// cluster its disk is slow.
     Stall(usize),
     /// A replica of this node applies committed entries late.
     Lag(usize),
@@ -70,6 +71,9 @@ impl World {
         self.at(self.faults.start, move |world| world.begin_fault(noise, world.faults.end));
         if self.options.has_slow_owner {
             self.plan_slow_owner();
+        }
+        if self.cluster.is_some() && self.rng.percent(30) {
+            self.plan_power_failure();
         }
         for _ in 0..self.rng.between(2, 11) {
             let (from, until) = self.any_span_of_faults();
@@ -134,7 +138,7 @@ impl World {
         }
         for (at, held_down) in [(end.min(start + HELD_DOWN_AFTER), Some(node)), (end, None)] {
             self.at(at, move |world| {
-                world.groups.iter_mut().for_each(|group| group.log.held_down = held_down)
+                world.groups.iter_mut().for_each(|group| group.log.model().held_down = held_down)
             });
         }
     }
@@ -170,7 +174,7 @@ impl World {
         // More entries than any log keeps.
         for time in (start + 5_000..start + 7_000).step_by(25) {
             self.at(time, |world| {
-                world.groups[0].log.write_empty_entry(&world.network, world.now);
+                world.groups[0].log.model().write_empty_entry(&world.network, world.now);
                 world.perform_log(0);
             });
         }
@@ -252,6 +256,7 @@ impl World {
                 self.seen.count(Seen::LinkBroken);
                 self.disconnect_manager(dispatcher, node);
             }
+            Fault::Stall(node) if self.cluster.is_some() => self.slow_disk(node, until),
             Fault::Stall(node) => self.managers[node].stalled_until = until,
             Fault::Lag(node) => {
                 let group = self.rng.index(self.groups.len());

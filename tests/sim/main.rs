@@ -5,6 +5,8 @@
 //! [`edge_faults`] and [`billing_faults`] disturb both, and [`invariants`] judge what is stored and sent. [`coverage`] and [`mutants`] show that the runs
 //! reach the faults, and that the invariants can fail. [`per_key`] and [`listed_customers`] compare single parts with models.
 //!
+//! The log is a fast model. [`whole_core`] plays the same seeds on the real `cluster`, with openraft.
+//!
 //! | variable | effect |
 //! |---|---|
 //! | `SIM_SEED=7` | runs only seed 7 |
@@ -30,6 +32,7 @@ mod returns;
 mod rng;
 mod service;
 mod shape;
+mod whole_core;
 mod workloads;
 mod world;
 
@@ -397,27 +400,35 @@ fn run_on_all_cores(seeds: &[u64], options: Options) -> BTreeMap<u64, Run> {
 
 /// Returns the runs by their seeds, and prints each violation at once.
 fn run_each(seeds: &[u64], options_of: impl Fn(u64) -> Options + Sync) -> BTreeMap<u64, Run> {
+    on_all_cores(seeds, |seed| {
+        let options = options_of(seed);
+        let run = world::run(seed, options);
+        if let Some(violation) = &run.violation {
+            let setting = match (options.half_alive, options.flow_case) {
+                (Some(case), _) => format!("{case:?}"),
+                _ if let Some(case) = options.model_case => format!("{case:?}"),
+                (_, Some(case)) => format!("{case:?}"),
+                _ if let Some(case) = options.edge_case => format!("{case:?}"),
+                _ if let Some(fault) = options.billing_fault => {
+                    format!("{:?}, {fault:?}", Shape::of(seed))
+                }
+                _ => format!("{:?}", Shape::of(seed)),
+            };
+            println!("seed {seed} {violation}\n  {setting}");
+        }
+        run
+    })
+}
+
+/// Returns the result of `play` for each seed.
+fn on_all_cores<T: Send>(seeds: &[u64], play: impl Fn(u64) -> T + Sync) -> BTreeMap<u64, T> {
     const UNPOISONED: &str = "no thread panics while it holds a lock";
     let seeds = Mutex::new(seeds.iter().copied());
     let runs = Mutex::new(BTreeMap::new());
     let next = || seeds.lock().expect(UNPOISONED).next();
     let work = || {
         while let Some(seed) = next() {
-            let options = options_of(seed);
-            let run = world::run(seed, options);
-            if let Some(violation) = &run.violation {
-                let setting = match (options.half_alive, options.flow_case) {
-                    (Some(case), _) => format!("{case:?}"),
-                    _ if let Some(case) = options.model_case => format!("{case:?}"),
-                    (_, Some(case)) => format!("{case:?}"),
-                    _ if let Some(case) = options.edge_case => format!("{case:?}"),
-                    _ if let Some(fault) = options.billing_fault => {
-                        format!("{:?}, {fault:?}", Shape::of(seed))
-                    }
-                    _ => format!("{:?}", Shape::of(seed)),
-                };
-                println!("seed {seed} {violation}\n  {setting}");
-            }
+            let run = play(seed);
             runs.lock().expect(UNPOISONED).insert(seed, run);
         }
     };

@@ -242,13 +242,19 @@ impl Network {
         slowness
     }
 
+    /// Returns the additional time of a message that is sent over a slow link now, in ms.
+    pub fn delay(&self, from: Host, to: Host, now: u64) -> u64 {
+        let link = &self.links[from.index()][to.index()];
+        link.delay.min(link.slow_until.saturating_sub(now))
+    }
+
     /// Returns when a message arrives that is sent over a link now.
     pub fn arrival(&mut self, from: Host, to: Host, now: u64) -> u64 {
         let is_between_managers = from != to && matches!((from, to), (Host::Manager(_), Host::Manager(_)));
         let is_late = is_between_managers && self.rng.percent(self.noise.late_messages);
         let latency = if is_late { self.rng.between(20, 300) } else { self.rng.between(0, 4) };
+        let delay = self.delay(from, to, now);
         let link = self.link(from, to);
-        let delay = link.delay.min(link.slow_until.saturating_sub(now));
         link.last_arrival = link.last_arrival.max(now + delay + latency);
         link.last_arrival
     }

@@ -53,13 +53,14 @@ impl World {
         let copied_at = self.rng.between(away.start / 2, away.start);
         self.at(away.start, move |world| world.kill(node));
         self.at(copied_at, move |world| {
-            let disks: Vec<_> = world.groups.iter().map(|group| group.log.copy_disk(node)).collect();
+            let disks: Vec<_> =
+                world.groups.iter_mut().map(|group| group.log.model().copy_disk(node)).collect();
             world.at(away.end, move |world| {
                 world.seen.count(Seen::ReturnedOnOlderDisk);
                 // The end of a drawn fault may have started the manager.
                 world.kill(node);
                 for (group, disk) in world.groups.iter_mut().zip(disks) {
-                    group.log.revert_disk(node, disk);
+                    group.log.model().revert_disk(node, disk);
                 }
                 world.start(node);
             });

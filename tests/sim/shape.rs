@@ -134,6 +134,19 @@ impl Shape {
         }
     }
 
+    /// Returns the shape with the three founders throughout, and with the logs that they found. The simulation of `cluster` has the
+    /// changes of members, moves of replicas, older disks and restores.
+    pub fn for_real_cluster(self) -> Shape {
+        Shape {
+            level: if self.has_old_rules { Level::HIGHEST.recorded() } else { self.level },
+            has_old_rules: false,
+            is_placed: false,
+            changes_members: false,
+            returns: self.returns.filter(|kind| !matches!(kind, Return::OnOlderDisk | Return::FromBackup)),
+            ..self
+        }
+    }
+
     /// Returns the number of managers at the start.
     pub fn founders(self) -> usize {
         match (self.is_placed, self.changes_members) {

@@ -20,7 +20,9 @@ use crate::service::api::Api;
 use crate::service::billing::Billing;
 use crate::service::dispatcher::Dispatcher;
 use crate::service::group::Group;
+use crate::service::group_log::GroupLog;
 use crate::service::manager::Manager;
+use crate::service::real_cluster::{ClusterSituation, RealCluster};
 use crate::service::splits::Splits;
 use crate::service::status::StatusMutant;
 use crate::service::topology::TopologyState;
@@ -56,6 +58,8 @@ pub struct World {
 
     pub topology: TopologyState,
     pub splits: Splits,
+    /// `None` if the logs are models.
+    pub cluster: Option<RealCluster>,
     pub groups: Vec<Group>,
     pub managers: Vec<Manager>,
     pub dispatchers: Vec<Dispatcher>,
@@ -90,6 +94,8 @@ pub type Event = Box<dyn FnOnce(&mut World)>;
 pub struct Options {
     /// Violations of the other rules are ignored.
     pub only: Option<Rule>,
+    /// The agents run on the real `cluster`. Such a run needs a process of its own; see [`crate::whole_core`].
+    pub has_real_cluster: bool,
     /// A leader reports an entry as committed before a majority has it.
     pub commits_early: bool,
     /// People change their extensions during [`Workload::Directory`].
@@ -138,6 +144,7 @@ impl Options {
 
 pub struct Run {
     pub billing: BTreeSet<BillingSituation>,
+    pub cluster: BTreeSet<ClusterSituation>,
     pub customer: BTreeSet<CustomerSituation>,
     pub desks: DeskCounts,
     pub edge: BTreeSet<EdgeSituation>,
@@ -152,10 +159,15 @@ pub fn run(seed: u64, options: Options) -> Run {
     }
     let mut seen = world.seen;
     seen.add(&world.network.seen);
-    world.groups.iter().for_each(|group| seen.add(&group.log.seen));
+    for group in &world.groups {
+        if let GroupLog::Model(log) = &group.log {
+            seen.add(&log.seen);
+        }
+    }
     world.presence.phones.iter().for_each(|phone| seen.add(&phone.seen));
     Run {
         billing: world.billing_path.reached,
+        cluster: world.cluster.map(|cluster| cluster.reached).unwrap_or_default(),
         customer: world.customer.reached,
         desks: world.desks.counts,
         edge: world.edge.reached,
@@ -210,6 +222,9 @@ impl World {
         if options.has_control_link {
             shape.workload = Workload::ControlLink;
         }
+        if options.has_real_cluster {
+            shape = shape.for_real_cluster();
+        }
         let mut rng = Rng::new(seed);
         let topology = TopologyState::new(shape, &mut rng);
         World {
@@ -229,6 +244,7 @@ impl World {
             move_stalls_until: 0,
             network: Network::new(Rng::new(rng.next())),
             splits: Splits::default(),
+            cluster: options.has_real_cluster.then(|| RealCluster::found(shape, Rng::new(rng.next()))),
             groups: (0..shape.groups)
                 .map(|group| Group::new(shape, &topology.replicas_of(group), options, &mut rng))
                 .collect(),
@@ -275,8 +291,14 @@ impl World {
         self.at(ACTIONS.start, World::check_verdict);
         while self.invariants.violation.is_none()
             && !self.invariants.is_over()
-            && let Some(((time, _), event)) = self.events.pop_first()
+            && let Some(next) = self.events.first_entry()
         {
+            let (time, _) = *next.key();
+            if self.cluster.is_some() && self.now < time {
+                self.step_cluster(time);
+                continue;
+            }
+            let event = next.remove();
             self.now = time;
             event(self);
         }

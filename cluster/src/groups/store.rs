@@ -36,7 +36,7 @@ impl Store {
             move |error| StartError::Storage { path, error }
         };
         fs::create_dir_all(&snapshots).map_err(failed(&snapshots))?;
-        #[cfg(test)]
+        #[cfg(any(test, feature = "mutants"))]
         if let Some(machine) = crate::simulation::Machine::current() {
             let watermark = Watermark::open(data).map_err(failed(data))?;
             let marks = watermark.marks().clone();

@@ -130,7 +130,8 @@ impl Lease {
         } else {
             self.newest_grant(leader_id, applied)?.quorum_at
         };
-        let until = quorum_at + self.length;
+        let excess = Duration::from_secs(Planted::LongLease.is_on().into());
+        let until = quorum_at + self.length + excess;
         (now < until).then_some(until)
     }
 

@@ -296,8 +296,8 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
             }
             view.mark()
         };
-        #[cfg(test)]
-        if mark.vote.is_some_and(|vote| Planted::SentBeforeSync.is_on_at(NodeId(vote.leader_id.node_id))) {
+        #[cfg(any(test, feature = "mutants"))]
+        if mark.vote.is_some_and(|vote| Planted::skips_sync(NodeId(vote.leader_id.node_id))) {
             flushed.log_io_completed(Ok(()));
             let _ = self.0.writer.send(Job::Write { group, writes, mark, done: Box::new(drop) }).await;
             return Ok(());

@@ -169,7 +169,7 @@ impl WriterLoop {
     }
 
     /// Runs the rounds as a task, in which each sync takes the time that `sync` returns.
-    #[cfg(test)]
+    #[cfg(any(test, feature = "mutants"))]
     pub async fn run_simulated(mut self, sync: impl Fn() -> Duration) {
         while let Some(first) = self.jobs.recv().await {
             let round = self.begin_round(Some(first));

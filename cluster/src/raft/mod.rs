@@ -69,6 +69,11 @@ pub mod wire;
 
 #[cfg(test)]
 pub mod crash_test;
+#[cfg(feature = "mutants")]
+#[expect(dead_code, reason = "only the crash tests damage a disk")]
+pub mod crash_test {
+    pub mod crash_disk;
+}
 #[cfg(test)]
 mod group_log_test;
 #[cfg(test)]

@@ -4,7 +4,7 @@
 //! between two writes; `raft/crash_test` has the crashes within a write.
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use placement::topology::MAX_GROUPS;
 use placement::{GroupId, NodeId, Topology};
 use tempfile::TempDir;
-use tokio::runtime::Runtime;
+use tokio::runtime::{Handle, Runtime};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
@@ -29,13 +29,15 @@ use super::network::{Dialer, Network};
 use super::replica::{self, Replica};
 use crate::clocks::millis;
 use crate::groups::open_groups::first_snapshot;
+use crate::membership::data_folder;
 use crate::raft::crash_test::crash_disk::{CrashDisk, Fault};
 use crate::raft::disk::{Disk, Key, Write};
 use crate::raft::log_writer::LogWriter;
 use crate::raft::watermark::Watermark;
 use crate::random::SeededRandom;
 use crate::{
-    Backups, Clocks, Founder, Group, GroupStart, LostGroup, Members, NodeConfig, NotRestored, Splits, Startup,
+    Backups, Clocks, Declared, Founder, Group, GroupEvents, GroupStart, Keys, Levels, LostGroup, Members,
+    NodeConfig, NodeLimits, NotRestored, RaftTimings, Splits, Spread, Startup,
 };
 
 /// The wall clocks at the start of the world, besides their errors.
@@ -85,7 +87,13 @@ struct MachineState {
     stalled_until: u64,
     /// When the process began, by its own clock and by that of the world.
     began: (Instant, u64),
+    /// When the last sync of the log ends.
+    syncs_until: u64,
+    /// The runtime of the last process.
+    runtime: Option<Handle>,
     node: Option<Serving>,
+    /// The groups that wait for [`Host::take_groups`]; `None` if a [`Replica`] consumes each group.
+    opened: Option<Vec<(Group, GroupEvents)>>,
 }
 
 /// A node that takes part.
@@ -133,7 +141,10 @@ impl Host {
             first_snapshots_from: 0,
             stalled_until: 0,
             began: (Instant::now(), 0),
+            syncs_until: 0,
+            runtime: None,
             node: None,
+            opened: None,
         };
         let (network, history) = (network.clone(), history.clone());
         let wall_error = match random.below(SKEW).cast_signed() {
@@ -173,14 +184,14 @@ impl Host {
                     paused => tokio::time::advance(Duration::from_millis(paused)).await,
                 }
                 sleep(Duration::from_millis(length)).await;
-                let node = machine.0.state.lock().node.as_mut().map(|node| {
+                let replicas = machine.0.state.lock().node.as_mut().map(|node| {
                     node.groups.retain(|group| !group.has_left());
                     for left in node.replicas.extract_if(.., |replica| replica.group.has_left()) {
                         machine.0.history.remove_copy(left.group.id(), machine.0.number);
                     }
-                    node.clone()
+                    node.replicas.clone()
                 });
-                node.iter().flat_map(|node| &node.replicas).for_each(Replica::report_leases);
+                replicas.iter().flatten().for_each(Replica::report_leases);
             });
             process.main.is_finished()
         })?;
@@ -201,7 +212,7 @@ impl Host {
     /// Ends the process at once; the writes that were not synced are lost.
     pub fn kill(&mut self, restart_at: u64) {
         let node = self.machine.0.state.lock().node.take();
-        drop((node, self.process.take()));
+        drop((node, self.take_groups(), self.process.take()));
         let mut state = self.machine.0.state.lock();
         (state.disk, self.wakes_at) = (state.disk.kill(), restart_at);
         self.machine.0.history.end_leases(self.machine.0.number);
@@ -296,6 +307,7 @@ impl Host {
             .build()
             .expect("a runtime");
         self.machine.0.state.lock().began = (runtime.block_on(async { Instant::now() }), now);
+        self.machine.0.state.lock().runtime = Some(runtime.handle().clone());
         let (config, machine) =
             (NodeConfig { data: self.folder.path().to_owned(), ..self.config.clone() }, self.machine.clone());
         let (stop, stopped) = oneshot::channel();
@@ -313,6 +325,43 @@ impl Host {
     }
 }
 
+#[cfg_attr(test, expect(dead_code, reason = "only `tests/sim` has a consumer of its own"))]
+impl Host {
+    /// Returns a host whose node has this id, and whose groups the caller consumes.
+    pub fn without_consumer(
+        number: usize,
+        id: NodeId,
+        config: NodeConfig,
+        network: &Network,
+        seed: u64,
+    ) -> Host {
+        let host = Host::new(number, config, network, &History::default(), &mut SeededRandom::new(seed));
+        data_folder::open(host.folder.path(), &host.config.name, id)
+            .expect("an empty folder takes an identity");
+        host.machine.0.state.lock().opened = Some(Vec::new());
+        host
+    }
+
+    /// Returns the groups that the node has opened since the last call.
+    pub fn take_groups(&self) -> Vec<(Group, GroupEvents)> {
+        self.machine.0.state.lock().opened.as_mut().map(std::mem::take).unwrap_or_default()
+    }
+
+    pub fn machine(&self) -> &Machine {
+        &self.machine
+    }
+
+    /// Sets the wall clock, so that it shows `wall` at the time `now` of the world.
+    pub fn set_wall(&self, now: u64, wall: u64) {
+        self.set_wall_error(wall.cast_signed() - (WALL + now).cast_signed());
+    }
+
+    /// Returns whether a kill at this time would lose writes of the log.
+    pub fn is_syncing(&self, now: u64) -> bool {
+        self.process.is_some() && now < self.machine.0.state.lock().syncs_until
+    }
+}
+
 impl Serving {
     /// Returns whether no split or move is in progress, and this node has exactly its groups.
     pub fn has_all_groups(&self) -> bool {
@@ -327,6 +376,17 @@ impl Machine {
     /// Returns the machine whose process runs on this thread.
     pub fn current() -> Option<Machine> {
         CURRENT.with_borrow(Clone::clone)
+    }
+
+    /// Runs something with the clocks of the last process of this machine. No task of that process runs meanwhile.
+    #[cfg_attr(test, expect(dead_code, reason = "only `tests/sim` has a consumer of its own"))]
+    pub fn enter<T>(&self, work: impl FnOnce() -> T) -> T {
+        let runtime = self.0.state.lock().runtime.clone().expect("the machine has had a process");
+        let _entered = runtime.enter();
+        let outer = CURRENT.replace(Some(self.clone()));
+        let result = work();
+        CURRENT.set(outer);
+        result
     }
 
     pub fn number(&self) -> usize {
@@ -406,7 +466,7 @@ impl Machine {
         }
         let ((writer, rounds), machine) =
             (LogWriter::without_thread(state.disk.clone(), watermark), self.clone());
-        tokio::spawn(rounds.run_simulated(move || machine.sync_time()));
+        tokio::spawn(rounds.run_simulated(move || machine.begin_log_sync()));
         (state.disk.clone(), writer)
     }
 
@@ -414,6 +474,13 @@ impl Machine {
     pub fn split_time(&self) -> Duration {
         let random = &mut self.0.state.lock().random;
         Duration::from_millis(if random.one_in(3) { random.below(3_000) } else { 0 })
+    }
+
+    fn begin_log_sync(&self) -> Duration {
+        let time = self.sync_time();
+        let end = self.now() + millis(time);
+        self.0.state.lock().syncs_until = end;
+        time
     }
 
     fn sync_time(&self) -> Duration {
@@ -433,11 +500,9 @@ impl Machine {
         let incoming =
             UnboundedReceiverStream::new(self.0.network.listen(self.0.number)).map(Ok::<_, std::io::Error>);
         tokio::spawn(crate::server().add_routes(startup.routes()).serve_with_incoming(incoming));
-        let (node, groups) = startup.run().await?;
-        let replicas: Vec<_> =
-            groups.into_iter().map(|(group, events)| Replica::start(self.clone(), group, events)).collect();
-        let groups: Vec<_> =
-            replicas.iter().map(|replica| replica.group.clone()).chain([node.system()]).collect();
+        let (node, opened) = startup.run().await?;
+        let groups = opened.iter().map(|(group, _)| group.clone()).chain([node.system()]).collect();
+        let replicas = opened.into_iter().filter_map(|(group, events)| self.consume(group, events)).collect();
         let (members, splits, topology) = (node.members(), node.splits(), node.topology());
         self.0.state.lock().node = Some(Serving {
             members,
@@ -452,10 +517,10 @@ impl Machine {
             tokio::select! {
                 reason = node.ended() => return Ok(reason),
                 (group, events) = node.next_group() => {
-                    let replica = Replica::start(self.clone(), group.clone(), events);
+                    let replica = self.consume(group.clone(), events);
                     if let Some(serving) = &mut self.0.state.lock().node {
                         serving.groups.push(group);
-                        serving.replicas.push(replica);
+                        serving.replicas.extend(replica);
                     }
                 }
                 _ = &mut stopped => break,
@@ -464,12 +529,42 @@ impl Machine {
         node.shutdown().await;
         Ok("it was stopped".to_owned())
     }
+
+    /// Starts the consumer of a group, unless the caller of [`Host::take_groups`] consumes the group.
+    fn consume(&self, group: Group, events: GroupEvents) -> Option<Replica> {
+        if let Some(opened) = &mut self.0.state.lock().opened {
+            opened.push((group, events));
+            return None;
+        }
+        Some(Replica::start(self.clone(), group, events))
+    }
 }
 
 impl FormatTime for LogTime {
     fn format_time(&self, line: &mut Writer<'_>) -> fmt::Result {
         Machine::current()
             .map_or(Ok(()), |machine| write!(line, "{:6} host {}", machine.now(), machine.number()))
+    }
+}
+
+/// Returns the configuration of the node on a host, with the defaults of the product.
+pub fn config(number: usize, name: String, declared: Declared) -> NodeConfig {
+    NodeConfig {
+        name,
+        site: String::new(),
+        grpc: Network::address(number),
+        declared,
+        keys: Keys::new([[1; 32]]),
+        sip: Network::address(number),
+        secrets: vec![1],
+        advertise: None,
+        data: Default::default(),
+        detours: BTreeMap::new(),
+        internal_tls: tls::InternalTls::plain(),
+        timings: RaftTimings::default(),
+        limits: NodeLimits::default(),
+        levels: Levels::default(),
+        spread: Spread::default(),
     }
 }
 

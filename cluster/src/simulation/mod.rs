@@ -8,6 +8,8 @@
 //! | `network` | connections with delays and partitions |
 //! | `replica` | the consumer of a group: a register, and an owner that the leader replaces when it is silent |
 //! | `history` | what clients and owners saw, and the checks |
+//! | `process` | the process of one run, whose random numbers come from the seed |
+//! | `exported` | the parts on which `tests/sim` runs the real agents |
 //!
 //! `SIM_FROM=0 SIM_SEEDS=1000 cargo test --release -p cluster --lib every_seed -- --nocapture` plays more seeds; those from 1000 on split groups,
 //! those from 2000 on also move them between the hosts, those from 3000 on end with the promotion of a second site, and those from 4000
@@ -15,26 +17,21 @@
 //! Those from 6000 on interrupt a split before the new group has a snapshot. In those from 7000 on a busy leader defers commands.
 //! In those from 8500 on a host stays half alive.
 //! `RUST_LOG=cluster=info` adds the log of the nodes to the report of a failure.
-//!
-//! tokio draws the order of `select!` and of wake-ups from the system's random numbers and from a counter of the process. So each run has
-//! a process of its own, in which [`getrandom`] returns the numbers of the seed.
 
 mod history;
 mod host;
 mod network;
+pub mod process;
 mod replica;
 mod world;
 
-use std::cell::{Cell, RefCell};
 use std::ops::Range;
-use std::process::Command;
 
 use test_inputs::cases;
 
 pub use self::host::Machine;
 use self::world::{HalfAlive, Return, World};
 use crate::planted::Planted;
-use crate::random::SeededRandom;
 
 const PLANTS: &[Planted] = &[
     Planted::CommitsWithoutMajority,
@@ -89,14 +86,6 @@ const HEARTBEATS: Range<u64> = 8_000..9_000;
 const HALF_ALIVE: Range<u64> = 8_500..9_000;
 /// These only switch to the second site and back.
 const SWITCHOVERS_FROM: u64 = 9_000;
-/// Begins the line of a run that has the result.
-const RESULT: &str = "result: ";
-
-thread_local! {
-    pub static PLANTED: Cell<Option<Planted>> = const { Cell::new(None) };
-    static IS_CLOCK_STOPPED: Cell<bool> = const { Cell::new(false) };
-    static SYSTEM_RANDOM: RefCell<SeededRandom> = const { RefCell::new(SeededRandom::new(0)) };
-}
 
 #[test]
 fn every_seed_keeps_the_promises() {
@@ -327,18 +316,9 @@ fn a_takeover_from_a_host_that_still_gets_leases_is_found() {
 #[test]
 #[ignore = "the other tests start it in a process of its own"]
 fn one_run() {
-    IS_CLOCK_STOPPED.set(true);
     let Ok(seed) = std::env::var("SIM_RUN").map(|seed| seed.parse().expect("a seed")) else { return };
-    SYSTEM_RANDOM.set(SeededRandom::new(seed));
     let planted = std::env::var("SIM_PLANTED").unwrap_or_default();
-    PLANTED.set(PLANTS.iter().copied().find(|known| format!("{known:?}") == planted));
-    let filter = tracing_subscriber::EnvFilter::builder().from_env_lossy();
-    tracing_subscriber::fmt().with_env_filter(filter).with_timer(host::LogTime).with_ansi(false).init();
-    // tokio catches the panic of a task.
-    std::panic::set_hook(Box::new(|panic| {
-        println!("{RESULT}{}", panic.to_string().replace('\n', " "));
-        std::process::exit(1);
-    }));
+    process::begin_run(seed, PLANTS.iter().copied().find(|known| format!("{known:?}") == planted));
 
     let result = if seed >= SWITCHOVERS_FROM {
         World::run_switchovers(seed)
@@ -351,10 +331,7 @@ fn one_run() {
     } else {
         World::new(seed).run()
     };
-    match result {
-        Ok(summary) => println!("{RESULT}ok, {summary}"),
-        Err(violation) => println!("{RESULT}{violation}"),
-    }
+    process::report(result);
 }
 
 /// `first` is a seed that finds the fault. A change of the code changes the runs, so later seeds count too.
@@ -370,67 +347,12 @@ fn assert_found_among(planted: Planted, mut seeds: impl Iterator<Item = u64>, vi
 
 /// Returns the result of a run, and its whole report.
 fn play(seed: u64, planted: Option<Planted>) -> (String, String) {
-    // A run that panics leaves its files.
-    let folder = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).expect("a folder");
-    let output = Command::new(std::env::current_exe().expect("the path of this program"))
-        .args(["--exact", "simulation::one_run", "--ignored", "--nocapture", "--quiet"])
-        .env("SIM_RUN", seed.to_string())
-        .env("SIM_PLANTED", planted.map(|planted| format!("{planted:?}")).unwrap_or_default())
-        .env("TMPDIR", folder.path())
-        .output()
-        .expect("this program starts");
-    let on_busy_machine = "test simulation::one_run has been running for over 60 seconds\n";
-    let printed = String::from_utf8_lossy(&output.stdout).replace(on_busy_machine, "");
-    let (before, result) =
-        printed.split_once(&format!("\n{RESULT}")).unwrap_or_else(|| panic!("seed {seed}: {output:?}"));
-    let result = result.lines().next().unwrap_or_default();
-    (result.to_owned(), format!("{before}\n{result}"))
+    let planted = planted.map(|planted| format!("{planted:?}")).unwrap_or_default();
+    process::play("simulation::one_run", &[("SIM_RUN", &seed.to_string()), ("SIM_PLANTED", &planted)])
 }
 
 fn seeds() -> Range<u64> {
     let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().expect("a number"));
     let from = number("SIM_FROM").unwrap_or(0);
     from..from + number("SIM_SEEDS").unwrap_or(cases(1, USUAL_SEEDS))
-}
-
-/// Takes the place of the C library's function in this test program; the standard library provides for that.
-///
-/// # Safety
-///
-/// `buffer` must have room for `length` bytes.
-#[cfg(target_os = "linux")]
-#[unsafe(no_mangle)]
-unsafe extern "C" fn getrandom(buffer: *mut u8, length: usize, _flags: u32) -> isize {
-    for at in 0..length {
-        let byte = SYSTEM_RANDOM.with_borrow_mut(|random| random.below(256) as u8);
-        // SAFETY: `at` is below `length`.
-        unsafe { buffer.add(at).write(byte) };
-    }
-    length as isize
-}
-
-/// Replaces the function of the C library, and stops the monotonic clock for the thread of a run. `h2` forgets its reset streams by that
-/// clock, so a run would depend on the speed of the machine.
-///
-/// # Safety
-///
-/// `time` must point to a `timespec`.
-#[cfg(all(target_os = "linux", target_env = "gnu", target_pointer_width = "64"))]
-#[unsafe(no_mangle)]
-unsafe extern "C" fn clock_gettime(clock: i32, time: *mut [i64; 2]) -> i32 {
-    type Original = unsafe extern "C" fn(i32, *mut [i64; 2]) -> i32;
-    const CLOCK_MONOTONIC: i32 = 1;
-    const RTLD_NEXT: isize = -1;
-    static ORIGINAL: std::sync::OnceLock<Original> = std::sync::OnceLock::new();
-    unsafe extern "C" {
-        fn dlsym(handle: isize, name: *const std::ffi::c_char) -> Original;
-    }
-    // SAFETY: the C library has this function with this type, and the caller vouches for `time`.
-    unsafe {
-        if clock == CLOCK_MONOTONIC && IS_CLOCK_STOPPED.get() {
-            time.write([1_000_000, 0]);
-            return 0;
-        }
-        ORIGINAL.get_or_init(|| dlsym(RTLD_NEXT, c"clock_gettime".as_ptr()))(clock, time)
-    }
 }

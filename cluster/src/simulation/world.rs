@@ -19,13 +19,11 @@ pub use self::half_alive::HalfAlive;
 pub use self::returns::Return;
 use self::verdicts::Verdicts;
 use super::history::History;
-use super::host::{Host, Serving};
+use super::host::{self, Host, Serving};
 use super::network::Network;
 use super::replica::Replica;
 use crate::random::SeededRandom;
-use crate::{
-    Declared, DeclaredMember, Group, Keys, Levels, MemberAction, NodeConfig, NodeLimits, RaftTimings, Spread,
-};
+use crate::{Declared, DeclaredMember, Group, MemberAction, NodeConfig, NodeLimits, RaftTimings, Spread};
 
 /// All times are milliseconds. A message arrives at the start of a step.
 const STEP: u64 = 5;
@@ -455,17 +453,7 @@ impl World {
             self.network.move_to_second_site(number);
         }
         let config = NodeConfig {
-            name: name(number),
             site: if self.is_standby(number) { SECOND_SITE } else { "" }.to_owned(),
-            grpc: Network::address(number),
-            declared: self.declared.clone(),
-            keys: Keys::new([[1; 32]]),
-            sip: Network::address(number),
-            secrets: vec![1],
-            advertise: None,
-            data: Default::default(),
-            detours: BTreeMap::new(),
-            internal_tls: tls::InternalTls::plain(),
             // Shorter waits and logs bring transfers, removals and snapshots into a run.
             timings: RaftTimings {
                 settle: Duration::from_secs(1),
@@ -488,7 +476,6 @@ impl World {
                 leaderless_wait: Duration::from_secs(1),
                 ..NodeLimits::default()
             },
-            levels: Levels::default(),
             // Most faults are long enough for a rebuild, so groups leave hosts and return.
             spread: Spread {
                 copies: if self.moves_groups { 3 } else { 0 },
@@ -496,6 +483,7 @@ impl World {
                 rebuild_after: Some(Duration::from_secs(1)),
                 ..Spread::default()
             },
+            ..host::config(number, name(number), self.declared.clone())
         };
         self.hosts.push(Host::new(number, config, &self.network, &self.history, &mut self.random));
     }

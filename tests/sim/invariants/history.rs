@@ -85,7 +85,7 @@ impl History {
         }
         self.last = entry.index;
         self.ends.clear();
-        self.shard.begin_entry(entry.term, Default::default());
+        self.shard.begin_entry(entry.term, entry.calendar);
     }
 
     /// Applies one command of an entry.

@@ -18,6 +18,7 @@ mod presence;
 mod publications;
 mod replicas;
 mod rights;
+mod senders;
 mod service;
 mod verdicts;
 mod vouches;
@@ -41,6 +42,7 @@ use people::People;
 use placement::Split;
 use publications::Publications;
 use replicas::Replicas;
+use senders::Takeovers;
 use verdicts::Verdicts;
 use watchers::Watchers;
 use writes::Writes;
@@ -60,6 +62,8 @@ pub enum Rule {
     PublicationsFollowLog,
     /// A subscription has one owner in each epoch. Only that owner notifies or ends it, and uses no CSeq twice.
     OneOwner,
+    /// A takeover waits for the end of the owner's lease, and after any other change a former owner has its lease for one length at most.
+    OneSender,
     /// Subscriptions and their NOTIFYs follow the decisions and the quota of billing.
     BillingApplies,
     /// While billing fails, no subscription that billing has granted is ended, and no refresh of such a subscription is refused.
@@ -177,6 +181,7 @@ pub struct GroupChecks {
     replicas: Replicas,
     /// The last entry that was committed before the faults ended.
     index_at_fault_end: u64,
+    takeovers: Takeovers,
 }
 
 /// The result of a check, for [`World::report_check`].

@@ -70,7 +70,7 @@ impl World {
         let group = &self.groups[place.group];
         let applied = group.log.applied(place.node);
         if message.is_request() && message.method() == Method::Notify {
-            let incarnation = self.managers[place.node].incarnation;
+            let incarnation = self.incarnation(place);
             let sender = Sender { node: node_id(place.node), incarnation, applied, has_lease };
             let result = self.invariants.notifies.check_sent(&sender, message, &group.committed);
             self.report_check(result);
@@ -98,6 +98,9 @@ impl World {
         let leader = group.log.established(&self.network).filter(|(leader, _)| is_prompt(*leader));
         // A majority that needs a half-alive manager may pass heartbeats, and yet commit no takeover.
         let leader = leader.filter(|_| self.half_alive.is_none_or(|fault| fault.has_healthy_majority()));
+        // A slow disk delays each entry of a takeover, and its leader may be replaced first.
+        let leader = leader
+            .filter(|_| self.cluster.as_ref().is_none_or(|cluster| cluster.slow_disk_until <= self.now));
         let leader =
             leader.map(|(node, since)| Leader { node, since, slowness: self.network.slowness_at(node) });
         let is_reachable = |one: usize, other: usize| {

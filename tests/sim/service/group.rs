@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use placement::NodeId;
 use presence_agent::Ticket;
 
+use super::group_log::GroupLog;
 use super::log::{self, Entry, Log, ProposalTimeouts};
+use super::real_cluster::RealLog;
 use super::replica::Place;
 use crate::coverage::Seen;
 use crate::invariants::{History, Rule};
@@ -16,7 +18,7 @@ use crate::shape::{Shape, Stress};
 use crate::world::{Options, World};
 
 pub struct Group {
-    pub log: Log,
+    pub log: GroupLog,
     pub committed: History,
     /// The commands that were reported as lost, and those that were committed.
     lost: BTreeSet<CommandName>,
@@ -28,6 +30,9 @@ type CommandName = (NodeId, u64, u64);
 
 impl Group {
     pub fn new(shape: Shape, voters: &BTreeSet<usize>, options: Options, rng: &mut Rng) -> Group {
+        if options.has_real_cluster {
+            return Group::with(GroupLog::Real(RealLog::default()), History::default());
+        }
         let mut settings = log::Settings {
             timeouts: ProposalTimeouts {
                 leaderless: rng.between(1_000, 3_000),
@@ -48,18 +53,20 @@ impl Group {
         if options.half_alive.is_some() {
             settings.timeouts.leaderless = 3_000;
         }
-        Group::with(Log::new(shape.nodes(), voters, settings, Rng::new(rng.next())), History::default())
+        let log = Log::new(shape.nodes(), voters, settings, Rng::new(rng.next()));
+        Group::with(GroupLog::Model(log), History::default())
     }
 
-    pub fn with(log: Log, committed: History) -> Group {
+    pub fn with(log: GroupLog, committed: History) -> Group {
         Group { log, committed, lost: BTreeSet::new(), submitted: BTreeSet::new() }
     }
 }
 
 impl World {
-    /// Performs the outputs of a log.
+    /// Performs the outputs of the model of a log.
     pub fn perform_log(&mut self, group: usize) {
-        for output in self.groups[group].log.take_outputs() {
+        let GroupLog::Model(log) = &mut self.groups[group].log else { return };
+        for output in log.take_outputs() {
             match output {
                 log::Output::Send { from, to, message } => self.send_log_message(group, from, to, message),
                 log::Output::Apply { node } => self.apply_later(Place { node, group }),
@@ -72,20 +79,29 @@ impl World {
                     });
                 }
                 log::Output::Lost { node, ticket } => {
-                    self.seen.count(Seen::CommandLost);
-                    self.trace(|| format!("{:?} has lost ticket {ticket}", Place { node, group }));
-                    self.groups[group].lost.insert((node_id(node), self.managers[node].incarnation, ticket));
+                    self.note_lost(Place { node, group }, ticket);
                     self.at_manager(node, 0, move |world| {
                         world
                             .call(Place { node, group }, |agent, now| agent.handle_lost(Ticket(ticket), now));
                     });
                 }
-                log::Output::Committed(entry) => self.commit(group, &entry),
+                log::Output::Committed(entry) => {
+                    self.commit(group, &entry);
+                    self.commit_split(group, &entry);
+                }
                 log::Output::Vanished(entry) => {
                     self.violated(Rule::ReplicasAgree, format!("the committed {entry:?} was overwritten"));
                 }
             }
         }
+    }
+
+    /// Notes a command whose outcome the log reports as unknown.
+    pub fn note_lost(&mut self, place: Place, ticket: u64) {
+        self.seen.count(Seen::CommandLost);
+        self.trace(|| format!("{place:?} has lost ticket {ticket}"));
+        let name = (node_id(place.node), self.incarnation(place), ticket);
+        self.groups[place.group].lost.insert(name);
     }
 
     /// A cut link loses the message, because the call of the log times out.
@@ -103,7 +119,7 @@ impl World {
         }
         self.at_manager(to, arrival - self.now, move |world| {
             let wall = world.managers[to].wall(world.now);
-            world.groups[group].log.receive(to, message, world.now, wall);
+            world.groups[group].log.model().receive(to, message, world.now, wall);
             world.perform_log(group);
         });
     }
@@ -116,7 +132,8 @@ impl World {
         has_connection && fits && !self.network.is_cut(from, to)
     }
 
-    fn commit(&mut self, group: usize, entry: &Entry) {
+    /// Passes a committed entry to the invariants.
+    pub fn commit(&mut self, group: usize, entry: &Entry) {
         for submitted in &entry.commands {
             let name = (submitted.origin, submitted.incarnation, submitted.ticket);
             if !self.groups[group].submitted.insert(name) {
@@ -132,6 +149,5 @@ impl World {
             });
         }
         self.check_committed(group, entry);
-        self.commit_split(group, entry);
     }
 }

@@ -14,6 +14,7 @@ use sip::control::FlowReport;
 use sip::{Instant, Message};
 use verdict::ProcessRegister;
 
+use super::group_log::GroupLog;
 use super::operations::Operations;
 use super::replica::{Place, Replica};
 use super::router::Stream;
@@ -114,6 +115,14 @@ impl World {
         if self.network.running[node] != Running::Dead || !self.topology.members.contains(&node) {
             return;
         }
+        match &mut self.cluster {
+            Some(cluster) => cluster.wake(node),
+            None => self.start_manager(node),
+        }
+    }
+
+    /// Starts the router and the agents of a manager whose logs are open.
+    pub fn start_manager(&mut self, node: usize) {
         // Deadlines of writes are in the time of the run, which stands for that of the system group and makes no steps.
         let is_clock_wrong = self.shape.workload == Workload::Presence && self.rng.percent(20);
         self.managers[node] = Manager {
@@ -132,6 +141,10 @@ impl World {
     }
 
     pub fn kill(&mut self, node: usize) {
+        // A real node may be in the middle of its start.
+        if let Some(cluster) = &mut self.cluster {
+            cluster.kill(node, self.now);
+        }
         if self.network.running[node] == Running::Dead {
             return;
         }
@@ -152,12 +165,18 @@ impl World {
         if self.network.runs(node) {
             self.seen.count(Seen::Paused);
             self.network.running[node] = Running::Paused;
+            if let Some(cluster) = &mut self.cluster {
+                cluster.pause(node);
+            }
         }
     }
 
     pub fn resume(&mut self, node: usize) {
         if self.network.running[node] == Running::Paused {
             self.network.running[node] = Running::Yes;
+            if let Some(cluster) = &mut self.cluster {
+                cluster.resume(node, self.now);
+            }
             for event in std::mem::take(&mut self.managers[node].inbox) {
                 event(self);
             }
@@ -227,7 +246,10 @@ impl World {
         self.after(100, World::heartbeat);
         let walls: Vec<_> = self.managers.iter().map(|manager| manager.wall(self.now)).collect();
         for group in 0..self.groups.len() {
-            self.groups[group].log.heartbeat(&self.network, self.now, &walls);
+            match &mut self.groups[group].log {
+                GroupLog::Model(log) => log.heartbeat(&self.network, self.now, &walls),
+                GroupLog::Real(log) => log.follow_leader(&self.network, self.now, &mut self.seen),
+            }
             self.perform_log(group);
             self.check_takeovers(group);
         }
@@ -331,6 +353,8 @@ impl World {
         let Manager { router, topology, replicas, .. } = &self.managers[node];
         let own = router.routes().locations.keys().filter(|group| topology.holds(node_id(node), **group));
         let places = own.map(|group| Place { node, group: group_number(*group) });
+        // A real node opens the log of a new group in its own time.
+        let places = places.filter(|place| self.cluster.is_none() || self.real_replica(*place).is_some());
         places.filter(|place| !replicas.contains_key(&place.group)).collect()
     }
 }

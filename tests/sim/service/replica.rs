@@ -17,7 +17,9 @@ use presence_agent::{
 use router::{AgentStatus, Router};
 use sip::Instant;
 
+use super::group_log::GroupLog;
 use super::log::{Chunks, Entry, Snapshot, Step};
+use super::real_cluster::RealReplica;
 use crate::billing_faults::BillingSituation;
 use crate::coverage::Seen;
 use crate::flow_faults::FEW_TRANSACTIONS;
@@ -58,6 +60,7 @@ struct Outputs<'a> {
     now: Now,
     group: GroupId,
     router: &'a Router,
+    real: Option<&'a RealReplica>,
 }
 
 impl World {
@@ -67,7 +70,11 @@ impl World {
         let is_added =
             self.with_router(place.node, |router, now| router.add_agent(group_id(place.group), now));
         assert!(is_added, "the routes have the group, and no agent of it");
-        let snapshot = self.groups[place.group].log.start(place.node);
+        let snapshot = match &mut self.groups[place.group].log {
+            GroupLog::Model(log) => log.start(place.node),
+            // The snapshot is the first event of the group.
+            GroupLog::Real(_) => None,
+        };
         let agent = self.new_agent(place);
         let manager = &mut self.managers[place.node];
         let replica = Replica {
@@ -154,8 +161,17 @@ impl World {
 
     /// Returns the clocks of a replica. The monotonic clock starts with the process.
     pub fn clocks(&self, place: Place) -> Now {
-        let log = &self.groups[place.group].log;
         let manager = &self.managers[place.node];
+        let log = match &self.groups[place.group].log {
+            GroupLog::Model(log) => log,
+            GroupLog::Real(log) => {
+                let applied = manager.replicas.get(&place.group).map_or(0, |replica| replica.agent.applied());
+                // A killed manager has no agent that would read the clocks.
+                let stopped =
+                    Now { monotonic: Instant(0), log: Timestamp(self.now), unix: 0, lease: Instant(0) };
+                return log.replica(place.node).map_or(stopped, |replica| replica.now(applied));
+            }
+        };
         let wall = manager.wall_of_agents(self.now);
         let lease = log.lease(place.node).min(self.lease_cap(place));
         Now {
@@ -166,6 +182,11 @@ impl World {
         }
     }
 
+    /// Returns the incarnation with which a replica proposes. The real cluster does not count a start that was killed before it took part.
+    pub fn incarnation(&self, place: Place) -> u64 {
+        self.real_replica(place).map_or(self.managers[place.node].incarnation, RealReplica::incarnation)
+    }
+
     fn new_agent(&self, place: Place) -> Agent {
         let manager = &self.managers[place.node];
         let mut config = AgentConfig {
@@ -174,8 +195,10 @@ impl World {
             node: node_id(place.node),
             rank: names::rank(place.node),
             group: group_id(place.group),
-            incarnation: manager.incarnation,
-            former_lease: Duration::from_millis(super::log::LEASE),
+            incarnation: self.incarnation(place),
+            former_lease: self
+                .real_replica(place)
+                .map_or(Duration::from_millis(super::log::LEASE), RealReplica::lease_length),
             open: false,
             has_accounts: self.shape.workload == Workload::Vouching,
             initial_slots: manager.router.routes().slots.clone(),
@@ -219,13 +242,16 @@ impl World {
         }
         let Some(replica) = self.replica(place) else { return };
         replica.is_applying = false;
-        match self.groups[place.group].log.step(place.node) {
-            Some(Step::Restore(snapshot)) => {
-                self.seen.count(Seen::SnapshotJump);
-                self.restore(place, &snapshot);
-            }
-            Some(Step::Entry(entry)) => self.apply(place, &entry),
-            None => {}
+        match &mut self.groups[place.group].log {
+            GroupLog::Real(_) => self.take_events(place),
+            GroupLog::Model(log) => match log.step(place.node) {
+                Some(Step::Restore(snapshot)) => {
+                    self.seen.count(Seen::SnapshotJump);
+                    self.restore(place, &snapshot);
+                }
+                Some(Step::Entry(entry)) => self.apply(place, &entry),
+                None => {}
+            },
         }
         if self.groups[place.group].log.has_more(place.node) {
             self.apply_later(place);
@@ -249,21 +275,27 @@ impl World {
             index: entry.index,
             term: entry.term,
             stamp: Timestamp(entry.stamp),
-            calendar: Default::default(),
+            calendar: entry.calendar,
             commands: commands.collect(),
         };
         self.call(place, |agent, now| agent.handle_entry(for_agent, now));
         self.check_applied(place, entry.index);
         self.apply_split(place, entry.index);
-        if self.groups[group].log.wants_snapshot(node) {
+        if self.groups[group].log.model().wants_snapshot(node) {
             let state = self.managers[node].replicas[&group].agent.snapshot();
             let chunks = Chunks::new(Box::new(move || state.chunks().collect()));
-            self.groups[group].log.keep_snapshot(node, entry.stamp, chunks);
+            self.groups[group].log.model().keep_snapshot(node, entry.stamp, chunks);
         }
     }
 
     fn handle_timeout(&mut self, place: Place) {
-        let log = &self.groups[place.group].log;
+        let log = match &self.groups[place.group].log {
+            GroupLog::Model(log) => log,
+            GroupLog::Real(log) => {
+                let timeout = log.replica(place.node).expect("an agent has its group").timeout();
+                return self.call(place, timeout);
+            }
+        };
         let Some(leases) = log.member_leases(place.node, self.now) else {
             return self.call(place, |agent, now| agent.handle_timeout(now, None));
         };
@@ -286,16 +318,21 @@ impl World {
 
         let Some(replica) = manager.replicas.get_mut(&place.group) else { return };
         let group = group_id(place.group);
-        let mut shell =
-            Outputs { outputs: Vec::new(), routed: Vec::new(), now, group, router: &manager.router };
+        let log = &self.groups[place.group].log;
+        let real = if let GroupLog::Real(log) = log { log.replica(place.node) } else { None };
+        let router = &manager.router;
+        let mut shell = Outputs { outputs: Vec::new(), routed: Vec::new(), now, group, router, real };
         replica.agent.drive(&mut shell);
         let Outputs { outputs, routed, .. } = shell;
         let status = AgentStatus::of(&mut replica.agent, manager.router.routes());
         let has_new_status = replica.status.replace(status) != Some(status);
-        let has_lease = now.monotonic < now.lease;
+        // The real node is asked itself, because `now` has passed the code that is to be checked.
+        let has_lease =
+            if real.is_some() { self.now < log.lease(place.node) } else { now.monotonic < now.lease };
         if !has_lease && !self.seen.has(Seen::HeldBackByLease) && replica.agent.counts().dirty > 0 {
             self.seen.count(Seen::HeldBackByLease);
         }
+        self.check_lease_is_current(place, now);
         for output in outputs {
             self.perform(place, output, has_lease);
         }
@@ -320,6 +357,7 @@ impl World {
             AgentOutput::Respond { link, bytes } => {
                 let response = parse(bytes);
                 self.check_sent(place, &response, has_lease);
+                self.note_response(place, &response);
                 if router::is_routed(link) {
                     self.with_router(node, |router, _| router.respond(link, response.bytes().clone()));
                 } else {
@@ -341,9 +379,13 @@ impl World {
                 self.ask_adapter(place, ticket, question, priority)
             }
             AgentOutput::Authorise { ticket, question, .. } => self.ask_billing(place, ticket, question),
+            // The real log has got the command from the shell.
+            AgentOutput::Propose { ticket, command } if self.cluster.is_some() => {
+                self.note_proposal(place, ticket, &command)
+            }
             AgentOutput::Propose { ticket, command } => {
                 let origin = (node_id(node), self.managers[node].incarnation);
-                self.groups[group].log.propose(node, ticket.0, command, origin, self.now);
+                self.groups[group].log.model().propose(node, ticket.0, command, origin, self.now);
             }
             AgentOutput::Reply { ticket, reply } => self.handle_reply(node, ticket, reply),
             AgentOutput::Job(output) if self.shape.workload == Workload::ControlLink => {
@@ -398,11 +440,14 @@ impl World {
 }
 
 impl Shell for Outputs<'_> {
-    fn now(&self, _: u64) -> Now {
-        self.now
+    fn now(&self, applied: u64) -> Now {
+        self.real.map_or(self.now, |replica| replica.now(applied))
     }
 
-    fn propose(&mut self, ticket: Ticket, command: Bytes, _: Urgency) -> bool {
+    fn propose(&mut self, ticket: Ticket, command: Bytes, urgency: Urgency) -> bool {
+        if self.real.is_some_and(|replica| !replica.propose(ticket, command.clone(), urgency)) {
+            return false;
+        }
         self.outputs.push(AgentOutput::Propose { ticket, command });
         true
     }

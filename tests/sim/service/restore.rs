@@ -54,7 +54,8 @@ impl World {
             let chunks: Vec<_> = chunks.into_iter().map(carry_over).collect();
             group.committed.restore(chunks.clone(), founding.index, self.now);
             let chunks = Rc::new(Chunks::new(Box::new(move || chunks)));
-            group.log = group.log.successor(founder, chunks, Rng::new(self.rng.next()));
+            let log = group.log.model();
+            *log = log.successor(founder, chunks, Rng::new(self.rng.next()));
             *self.invariants.of_group(number) = checks;
         }
         self.invariants.follow_restore(&self.groups);

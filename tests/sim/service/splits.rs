@@ -5,10 +5,12 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use placement::{Slot, Split};
-use presence_agent::Inheritance;
+use presence_agent::{Inheritance, Now};
 
 use super::group::Group;
+use super::group_log::GroupLog;
 use super::log::{Chunks, Entry, LEASE, Snapshot};
+use super::real_cluster::RealLog;
 use super::replica::Place;
 use crate::coverage::Seen;
 use crate::invariants::Rule;
@@ -41,9 +43,13 @@ impl World {
         };
         let child = group_number(split.child);
         let Some(group) = self.groups.get(child) else {
-            // The split follows the next entry of the parent.
+            if self.cluster.is_some() {
+                self.request_split(split.clone());
+                return false;
+            }
+            // In the model the split follows the next entry of the parent.
             let parent = group_number(split.parent);
-            self.groups[parent].log.write_empty_entry(&self.network, self.now);
+            self.groups[parent].log.model().write_empty_entry(&self.network, self.now);
             return false;
         };
         let opened = group.log.members().filter(|node| self.managers[*node].replicas.contains_key(&child));
@@ -66,24 +72,33 @@ impl World {
         let chunks = Chunks::new(Box::new(move || chunks));
         let first_state =
             Snapshot { index: entry.index, term: 0, stamp: entry.stamp, chunks: Rc::new(chunks) };
-        let log = self.groups[parent].log.child(&first_state, self.now, Rng::new(self.rng.next()));
+        let log = match &self.groups[parent].log {
+            GroupLog::Model(log) => {
+                GroupLog::Model(log.child(&first_state, self.now, Rng::new(self.rng.next())))
+            }
+            GroupLog::Real(_) => GroupLog::Real(RealLog::default()),
+        };
         self.groups.push(Group::with(log, committed));
         self.topology.follow_split(&split);
         self.invariants.follow_split(&split);
         self.splits.done.push(Done { split, first_state, time: self.now });
     }
 
-    /// Performs the split that follows an entry at one agent.
+    /// Performs the split that follows an entry of the model at one agent, and keeps the state for the new group.
     pub fn apply_split(&mut self, place: Place, index: u64) {
+        let Some((child, inheritance)) = self.split_agent(place, index, self.clocks(place)) else { return };
+        let key = (place.node, self.managers[place.node].incarnation, child);
+        self.splits.inheritances.insert(key, inheritance);
+    }
+
+    /// Splits an agent if a split follows this entry. Returns the new group and its state.
+    pub fn split_agent(&mut self, place: Place, index: u64, now: Now) -> Option<(usize, Inheritance)> {
         let due = self.splits_of(place.group).find(|done| done.first_state.index == index);
-        let Some(Done { split, first_state, .. }) = due.cloned() else { return };
+        let Done { split, first_state, .. } = due.cloned()?;
         self.with_router(place.node, |router, now| router.split(&split, now));
-        let now = self.clocks(place);
         let replica = self.replica(place).expect("the replica has just applied the entry");
         let inheritance = replica.agent.split(&split, now);
         let chunks: Vec<_> = inheritance.snapshot().chunks().collect();
-        let key = (place.node, self.managers[place.node].incarnation, group_number(split.child));
-        self.splits.inheritances.insert(key, inheritance);
         self.drive(place, now);
         if chunks != **first_state.chunks {
             self.violated(
@@ -91,6 +106,7 @@ impl World {
                 format!("{place:?} makes another state of group {}", split.child),
             );
         }
+        Some((group_number(split.child), inheritance))
     }
 
     /// Returns the state that this start of a manager has split off for a group, unless the replica has a later snapshot.

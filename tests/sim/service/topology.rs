@@ -194,7 +194,7 @@ impl World {
             self.topology.publish();
             for (number, group) in self.groups.iter_mut().enumerate() {
                 if self.topology.replicas_of(number).contains(&node) {
-                    group.log.join(node, self.now);
+                    group.log.model().join(node, self.now);
                 }
             }
             self.start(node);
@@ -274,7 +274,7 @@ impl World {
             group_id(from.group),
             GroupReplicas { voters, former: [node_id(from.node)].into(), moving_since: self.now },
         );
-        self.groups[from.group].log.join(to, self.now);
+        self.groups[from.group].log.model().join(to, self.now);
         self.trace(|| format!("{from:?} moves to node {to}"));
         true
     }
@@ -287,14 +287,14 @@ impl World {
     /// Tries to make a learner a voter. Returns whether the replica is no learner afterwards.
     fn promote(&mut self, Place { node, group }: Place) -> bool {
         let leader = self.steady_leader(group);
-        let log = &mut self.groups[group].log;
+        let log = self.groups[group].log.model();
         !log.is_learner(node) || leader.is_some_and(|leader| log.promote(leader, node, self.now))
     }
 
     /// Tries to remove a voter. Returns whether the replica is outside its group afterwards.
     fn remove_voter(&mut self, Place { node, group }: Place) -> bool {
         let leader = self.steady_leader(group);
-        let log = &mut self.groups[group].log;
+        let log = self.groups[group].log.model();
         if leader == Some(node) {
             log.transfer_leadership(node);
             return false;

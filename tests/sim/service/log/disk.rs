@@ -5,9 +5,10 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use placement::NodeId;
+use proto::v1::CalendarClock;
 
 /// A command as its origin submitted it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Submitted {
     pub origin: NodeId,
     pub incarnation: u64,
@@ -16,11 +17,12 @@ pub struct Submitted {
 }
 
 /// An entry of a leader's log, committed or not.
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 pub struct Entry {
     pub term: u64,
     pub index: u64,
     pub stamp: u64,
+    pub calendar: CalendarClock,
     pub commands: Vec<Submitted>,
 }
 

@@ -165,7 +165,13 @@ impl Log {
     pub(super) fn write(&mut self, leader: usize, commands: Vec<Submitted>, now: u64, wall: u64) {
         let disk = &mut self.disks[leader];
         let stamp = self.replicas[leader].clock.stamp(now, wall);
-        let entry = Rc::new(Entry { term: disk.term, index: disk.last() + 1, stamp, commands });
+        let entry = Rc::new(Entry {
+            term: disk.term,
+            index: disk.last() + 1,
+            stamp,
+            calendar: Default::default(),
+            commands,
+        });
         self.append(leader, &[entry]);
         self.update_commit_index(leader);
         self.replicate_to_all(leader);

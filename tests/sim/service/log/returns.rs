@@ -31,7 +31,13 @@ impl Log {
         }
         log.seen.add(&self.seen);
         log.committed.clone_from(&self.committed);
-        log.committed.push(Rc::new(Entry { term: 0, index, stamp, commands: Vec::new() }));
+        log.committed.push(Rc::new(Entry {
+            term: 0,
+            index,
+            stamp,
+            calendar: Default::default(),
+            commands: Vec::new(),
+        }));
         log.disks[founder] = Disk::after(Snapshot { index, term: 0, stamp, chunks });
         log
     }

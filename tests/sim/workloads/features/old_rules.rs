@@ -30,12 +30,13 @@ impl World {
                 ..v1::SetDocument::default()
             };
             let commands = [Kind::Boot(boot), Kind::SetDocument(set)].map(submitted).into();
-            let entry = Entry { term: 0, index: 1, stamp: STARTED_AT, commands };
+            let entry =
+                Entry { term: 0, index: 1, stamp: STARTED_AT, calendar: Default::default(), commands };
 
             self.check_committed(group, &entry);
             self.write_answered(marker, Answer::Stored);
             let chunks: Vec<_> = self.groups[group].committed.shard().snapshot().chunks().collect();
-            self.groups[group].log.begin_with(entry, Chunks::new(Box::new(move || chunks)));
+            self.groups[group].log.model().begin_with(entry, Chunks::new(Box::new(move || chunks)));
         }
     }
 
