@@ -11,6 +11,7 @@ use crate::coverage::Seen;
 use crate::names::DISPATCHERS;
 use crate::network::{Host, Noise};
 use crate::service::topology::Change;
+use crate::shape::Return;
 use crate::world::World;
 
 #[derive(Clone, Copy, Debug)]
@@ -75,7 +76,9 @@ impl World {
         if self.cluster.is_some() && self.rng.percent(30) {
             self.plan_power_failure();
         }
-        for _ in 0..self.rng.between(2, 11) {
+        // Most faults of a manager or a link begin the 10 s again within which the verdict must name a wrong clock.
+        let most = if self.shape.returns == Some(Return::OnlyWithWrongClock) { 2 } else { 11 };
+        for _ in 0..self.rng.between(2, most) {
             let (from, until) = self.any_span_of_faults();
             for fault in self.draw_faults() {
                 self.at(from, move |world| world.begin_fault(fault, until));

@@ -25,6 +25,10 @@ impl World {
         match kind {
             Return::OnOlderDisk => self.plan_older_disk(node, first),
             Return::WithWrongClock => self.plan_wrong_clock(node, first),
+            Return::OnlyWithWrongClock => {
+                let returns_at = self.faults.end - LONG_FAILURE;
+                return self.plan_wrong_clock(node, first.start..returns_at);
+            }
             Return::FromBackup => self.plan_restore(node, first),
             Return::WithoutAddress => {
                 let dispatcher = self.rng.index(DISPATCHERS);
@@ -90,7 +94,7 @@ impl World {
 
     /// The address moves to the other dispatcher, at once or only when the failure ends.
     fn plan_lost_dispatcher(&mut self, dispatcher: usize, away: Range<u64>) {
-        let moves_at = if self.rng.percent(70) { away.start + self.rng.between(0, 300) } else { away.end };
+        let moves_at = if self.rng.percent(50) { away.start + self.rng.between(0, 300) } else { away.end };
         self.at(away.start, move |world| world.kill_dispatcher(dispatcher));
         self.at(moves_at, move |world| {
             world.assign_address((dispatcher + 1) % DISPATCHERS);

@@ -28,6 +28,8 @@ pub struct Shape {
     pub has_balancer: bool,
     /// The dispatchers observe the bindings of the site, and find those whose flows are dead.
     pub has_phone_models: bool,
+    /// An account has several phones, and a quota of one subscription.
+    pub exceeds_quota: bool,
 }
 
 /// How a part returns after its failure; see [`crate::returns`].
@@ -35,6 +37,8 @@ pub struct Shape {
 pub enum Return {
     OnOlderDisk,
     WithWrongClock,
+    /// The same, without a second failure. Among three managers that failure leaves no majority that can name the clock.
+    OnlyWithWrongClock,
     /// A dispatcher.
     WithoutAddress,
     /// All managers.
@@ -106,8 +110,10 @@ impl Shape {
             returns: None,
             has_balancer: false,
             has_phone_models: false,
+            exceeds_quota: false,
         };
-        if shape.has_faults { shape.with_return(&mut rng) } else { shape }
+        let shape = if shape.has_faults { shape.with_return(&mut rng) } else { shape };
+        Shape { exceeds_quota: workload == Workload::Presence && rng.percent(2), ..shape }
     }
 
     /// Returns the seeds that choose a wanted shape, in ascending order.
@@ -131,6 +137,7 @@ impl Shape {
             returns: None,
             has_balancer: false,
             has_phone_models: false,
+            exceeds_quota: false,
         }
     }
 
@@ -178,6 +185,7 @@ impl Shape {
                 changes_members: false,
                 ..self
             },
+            27..31 if is_scripted => Shape { returns: Some(Return::OnlyWithWrongClock), ..self },
             _ => self,
         }
     }

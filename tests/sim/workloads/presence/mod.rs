@@ -65,6 +65,13 @@ impl World {
             let undecided = if has_rules { BillingDecision::Allow } else { BillingDecision::Pending };
             self.plan_account(&format!("watcher{number}@{DOMAIN}"), undecided);
         }
+        if self.shape.exceeds_quota {
+            self.billing.quota = 1;
+            for person in people {
+                let number = self.presence.phones.len();
+                self.add_phone("watcher0", Script::watcher(person.key().as_str(), number, has_lists));
+            }
+        }
         if draws_faults {
             self.plan_phone_faults();
         }
