@@ -167,6 +167,17 @@ fn every_seed_keeps_the_deadlines_beside_a_part_that_is_half_alive() {
 }
 
 #[test]
+fn a_list_is_served_in_time_behind_a_leader_that_passes_only_small_messages() {
+    let fault = half_alive::HalfAliveFault::OnlySmallMessages;
+    let case =
+        HalfAliveCase { fault, role: half_alive::Role::Leader, second: Some(half_alive::Role::Leader) };
+
+    let runs = run_each(&[1170], |_| Options { half_alive: Some(case), ..Options::default() });
+
+    assert!(runs[&1170].violation.is_none());
+}
+
+#[test]
 fn every_seed_has_right_lamps_as_soon_as_the_way_to_a_site_is_open() {
     let cases = FlowCase::all();
     let is_chosen = variable("SIM_SEED").or(variable("SIM_SEEDS")).is_some();

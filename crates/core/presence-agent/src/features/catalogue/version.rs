@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use catalogue::RightsVersion;
+use placement::timeouts;
 use proto::v1;
 use proto::v1::command::Kind;
 use sip::Instant;
@@ -24,8 +25,8 @@ pub(crate) struct VersionRecorder {
     moved_since: Option<Instant>,
 }
 
-/// As long as a silent manager keeps its subscriptions.
-const MAX_LAG: Duration = Duration::from_millis(750);
+/// How long requests wait for the recorded catalogue. The refusal must come before the dispatcher gives up on this manager.
+const MAX_LAG: Duration = timeouts::below(Duration::from_millis(750), timeouts::NEXT_MANAGER);
 /// A backup or a standby has the groups at slightly different moments. If it has the catalogue from before the move, it must have the
 /// frozen documents too.
 const KEEP_FROZEN: Duration = Duration::from_secs(600);
