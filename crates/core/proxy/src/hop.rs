@@ -9,7 +9,8 @@
 //! * a response, ready for its flow, back to the dispatcher that received it, if the address of that flow has moved there. Dispatchers of
 //!   0.3.0 do not name themselves in their envelopes, and so get no such response.
 //!
-//! The envelope has no Via, so it gets no response, and a dispatcher of an older release drops it. A ready message takes no further hop.
+//! The envelope has no Via, so it gets no response, and a dispatcher of an older release drops it. A ready message takes no further hop,
+//! except that a dispatcher that stops returns a new call which the sender can deliver itself.
 
 use std::net::SocketAddr;
 
@@ -38,6 +39,7 @@ pub struct Hops {
 
 const PARAMETER: &str = "at";
 const READY: &str = ";ready";
+const RETURNABLE: &str = ";returnable";
 const METHOD: &str = "HOP";
 const SIGNATURE: &str = "Vedette-Signature";
 
@@ -73,6 +75,11 @@ impl Hops {
         self.envelope(flow, &self.own, message)
     }
 
+    /// Wraps a request that this dispatcher can also deliver itself.
+    pub fn wrap_returnable(&self, flow: &FlowToken, request: &[u8]) -> Bytes {
+        self.envelope(flow, &[&self.own, RETURNABLE].concat(), request)
+    }
+
     /// Wraps a response that the other dispatcher sends over the flow as it is.
     pub fn wrap_ready_response(&self, flow: &FlowToken, response: &[u8]) -> Bytes {
         self.envelope(flow, READY, response)
@@ -92,6 +99,10 @@ impl Hops {
 
     pub fn has_ready_response(envelope: &Message) -> bool {
         envelope.request_uri().ends_with(READY)
+    }
+
+    pub fn is_returnable(envelope: &Message) -> bool {
+        envelope.request_uri().ends_with(RETURNABLE)
     }
 
     /// Returns the inner address of the other dispatcher that has written an envelope.

@@ -46,6 +46,14 @@ impl PbxSide {
             }
             return self.relayed_response(&message, &flow, cx);
         }
+        // A proxy answers on the connection of the request. The call may ring for longer than this dispatcher runs, and its 200 would be lost.
+        if cx.presence.is_draining
+            && Hops::is_returnable(envelope)
+            && let Some(sender) = self.relay.hops.sender(envelope)
+            && cx.network.send_to_dispatcher(sender, envelope.bytes().clone()).is_ok()
+        {
+            return;
+        }
         if self.deliver_here(&message, &token, message.bytes().clone(), cx).is_err() {
             self.fail_delivery(&message, &flow, cx);
         }
@@ -116,7 +124,7 @@ impl PbxSide {
         )?;
         self.tryings.prepare(*key, message, from, &cx.presence.settings.limits.inner_message);
         let sent = match self.other_dispatcher(phone, &cx.presence.local) {
-            Some(to) => self.deliver_through(to, &phone.token, &bytes, cx),
+            Some(to) => self.deliver_through(to, message, &phone.token, &bytes, cx),
             None => self.deliver_here(message, &phone.token, bytes, cx),
         };
         // If the phone is gone, so is its call.
@@ -212,15 +220,24 @@ impl PbxSide {
     }
 
     /// Sends a request through the dispatcher that has the phone's connection, or over this dispatcher's connection to the phone's proxy
-    /// if that dispatcher is gone.
+    /// if that dispatcher is gone, or returns a new call because it stops.
     fn deliver_through(
         &self,
         dispatcher: SocketAddr,
+        request: &Message,
         token: &FlowToken,
         bytes: &Bytes,
         cx: &mut Context,
     ) -> Result<Option<Flow>, ProxyRefusal> {
-        match cx.network.send_to_dispatcher(dispatcher, self.relay.hops.wrap(token, bytes)) {
+        let is_new_call =
+            request.method() == Method::Invite && request.to().is_ok_and(|to| to.tag().is_none());
+        let envelope =
+            if is_new_call && cx.presence.own_connection_to_proxy(token, bytes, cx.network).is_some() {
+                self.relay.hops.wrap_returnable(token, bytes)
+            } else {
+                self.relay.hops.wrap(token, bytes)
+            };
+        match cx.network.send_to_dispatcher(dispatcher, envelope) {
             Ok(()) => Ok(None),
             Err(Unsent::Full) => Err(ProxyRefusal::FlowFailed),
             Err(Unsent::Gone) => {

@@ -115,6 +115,50 @@ fn a_call_takes_another_connection_of_a_trusted_proxy_only_if_the_dispatcher_of_
 }
 
 #[test]
+fn a_dispatcher_that_stops_returns_a_new_call_if_the_sender_has_a_connection_to_the_same_proxy() {
+    let edge = Flow { transport: Transport::Tcp, connection: CLOSED, ..udp("198.51.100.7:40000") };
+    let [reopened, of_other] = [8, 9].map(|connection| Flow { connection, ..edge });
+    for (method, stops, has_connection, is_returned) in [
+        ("INVITE", true, true, true),
+        ("INVITE", false, true, false),
+        ("INVITE", true, false, false),
+        ("OPTIONS", true, true, false),
+    ] {
+        let [mut own, mut other] = [1, 2].map(|number| {
+            let trusted_peers = vec![edge.remote.ip().into()];
+            let settings = ProxySettings {
+                has_upstream: true,
+                trusted_peers,
+                call_rules: false,
+                ..ProxySettings::default()
+            };
+            let mut lab = Lab::new(number, settings);
+            lab.proxy.set_servers(servers(PBX));
+            lab
+        });
+        let (register, _) = own.register(edge);
+        own.register(reopened);
+        if has_connection {
+            other.register(of_other);
+        }
+        if stops {
+            own.proxy.begin_stop();
+        }
+        let route = format!("Route: {}, <sip:192.168.1.7:5060;lr>\r\n", register.text(Name::Path).unwrap());
+
+        other.receive(&request(method, CONTACT, "pbx@lab.test", &route), udp(PBX));
+        other.pass_envelope(&mut own);
+        if is_returned {
+            own.pass_envelope(&mut other);
+        }
+
+        let flows = [own, other].map(|mut lab| lab.sent.to_phones.pop().map(|(flow, _)| flow));
+        let expected = if is_returned { [None, Some(of_other)] } else { [Some(reopened), None] };
+        assert_eq!(flows, expected, "{method} {stops} {has_connection}");
+    }
+}
+
+#[test]
 fn an_upstream_gets_and_reaches_only_the_phones_of_its_domains() {
     let domain_upstreams =
         vec![DomainUpstream { server: OTHER_PBX.into(), domains: vec!["other.test".into()], has_tls: false }];
