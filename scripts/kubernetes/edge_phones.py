@@ -2,19 +2,22 @@
 """The phones of one customer behind an edge on this computer, whose lamps change continuously: edge_phones.py ADDRESS DOMAIN CERTIFICATE
 
 A third of the phones each use UDP, TCP and TLS, each from a loopback address of its own. Every phone publishes increasing numbers, and has
-lamps for two others. It refreshes these subscriptions only on request, so that no refresh hides a frozen lamp. Meanwhile it registers, and
-begins, refreshes and ends a further subscription, again and again. It repeats a refused request once.
+lamps for two others. It refreshes these subscriptions only on request, so that no refresh hides a frozen lamp. Meanwhile it begins,
+refreshes and ends a further subscription, and calls another phone, again and again. Half of the phones also register often. The others do
+so only on request, so that calls go to phones whose dispatcher is gone. A phone repeats a refused request once.
 
-The first line of output says that all lamps are lit. A line on standard input ends a step and prints its figures as one line of JSON. After
-the line `refresh` the phones refresh their subscriptions before that.
+The first line of output says that all phones are registered and all lamps are lit. A line on standard input ends a step and prints its
+figures as one line of JSON. After the line `refresh` the phones refresh their registrations and subscriptions before that. After the line
+`await calls` the step lasts until the present calls have ended.
 
 | figure | what |
 |---|---|
 | published | the PUBLISHes that got 200, by transport |
+| calls | the calls that were answered, acknowledged and ended, by the transport of the callee |
 | waited_ms | the longest time from the 200 to a PUBLISH or a new SUBSCRIBE until its NOTIFY, or until the end of the step |
-| slowest_ms | the longest time for a request with its challenge and its repetition |
+| slowest_ms | the longest time for a request with its challenge and its repetition, without the time for which a phone rings |
 | refused | the requests that were refused or not answered at the first attempt, by method and status |
-| failed | the same for the repetition, and subscriptions or connections that have ended |
+| failed | the same for the repetition, subscriptions or connections that have ended, and answered calls whose ACK or BYE was lost |
 """
 
 import argparse
@@ -34,7 +37,7 @@ from typing import Any, NoReturn
 
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), ".."))
 from clients import credentials
-from sip import TIMER_F, Datagrams, Dialog, Message, Transactions, publication
+from sip import TIMER_E, TIMER_F, Datagrams, Dialog, Message, Transactions, new_branch, publication, request
 
 TRANSPORTS = ["UDP", "TCP", "TLS"]
 USERS = [str(100 + number) for number in range(36)]
@@ -42,12 +45,17 @@ LAMPS_PER_PHONE = 2
 # The mean seconds between two PUBLISHes of a phone, and between two of its other requests.
 PUBLISH_PAUSE = 3
 REQUEST_PAUSE = 8
+# The mean seconds between two calls of a phone, for which the called phone rings, and until one side hangs up.
+CALL_PAUSE = 10
+RING_SECONDS = 2
+TALK_SECONDS = 4
 NOTE = re.compile(r"<note>number (\d+)</note>")
 
 
 @dataclasses.dataclass
 class Figures:
     published: collections.Counter[str] = dataclasses.field(default_factory=collections.Counter)
+    calls: collections.Counter[str] = dataclasses.field(default_factory=collections.Counter)
     waited_ms: int = 0
     slowest_ms: int = 0
     refused: collections.Counter[str] = dataclasses.field(default_factory=collections.Counter)
@@ -80,7 +88,12 @@ class Phone:
         self.figures = figures
         self.transactions = Transactions()
         self.lamps: dict[str, Lamp] = {}
+        self.calls: dict[str, Call] = {}
+        self.calling = asyncio.Lock()
+        self.registering = asyncio.Lock()
         self.acknowledged: dict[int, float] = {}
+        self.registration = Dialog(uri, uri)
+        self.registration.target = "sip:" + uri.partition("@")[2]
 
     async def open(self, transport: str, local: str, edge: str, trust: ssl.SSLContext, tasks: asyncio.TaskGroup) -> None:
         if transport == "UDP":
@@ -115,21 +128,42 @@ class Phone:
                 self.acknowledged[len(self.acknowledged) + 1] = time.monotonic()
                 self.figures.published[self.wire.name] += 1
 
-    async def keep_asking(self, other: "Phone") -> NoReturn:
+    async def register(self) -> None:
+        # Two REGISTERs with one Call-ID could overtake each other, and the earlier one would then be refused.
+        async with self.registering:
+            await self.attempt_twice("REGISTER", lambda: self.ask(self.registration, "REGISTER", [self.contact, "Expires: 3600"]))
+
+    async def keep_asking(self, other: "Phone", registers: bool) -> NoReturn:
         """Sends each kind of request in turn, so that each kind meets every event."""
-        registration = Dialog(self.uri, self.uri)
-        registration.target = "sip:" + self.uri.partition("@")[2]
         while True:
             await pause(REQUEST_PAUSE)
-            await self.attempt_twice("REGISTER", lambda: self.ask(registration, "REGISTER", [self.contact, "Expires: 3600"]))
+            if registers:
+                await self.register()
             lamp = Lamp(self, other)
             for expires in [3600, 3600, 0]:
                 await pause(REQUEST_PAUSE)
                 await lamp.subscribe(expires)
 
-    async def attempt_twice(self, method: str, attempt: Callable[[], Any]) -> Any:
+    async def keep_calling(self, phones: list["Phone"]) -> NoReturn:
+        others = [phone for phone in phones if phone is not self]
+        while True:
+            await pause(CALL_PAUSE)
+            async with self.calling:
+                await self.call(random.choice(others))
+
+    async def await_call(self) -> None:
+        async with self.calling:
+            pass
+
+    async def call(self, callee: "Phone") -> None:
+        ring_seconds = random.uniform(0, 2 * RING_SECONDS)
+        answer = await self.attempt_twice("INVITE", lambda: Call(self, callee, ring_seconds).dial(), ring_seconds)
+        if answer:
+            await self.calls[answer.value("Call-ID")].talk_and_hang_up()
+
+    async def attempt_twice(self, method: str, attempt: Callable[[], Any], ring_seconds: float = 0) -> Any:
         """Returns the 200, or None."""
-        began = time.monotonic()
+        began = time.monotonic() + ring_seconds
         answer = await attempt()
         if not is_success(answer):
             self.figures.refused[outcome(method, answer)] += 1
@@ -150,7 +184,9 @@ class Phone:
         return answer
 
     def receive(self, message: Message) -> None:
-        if message.status is not None:
+        if call := self.calls.get(message.value("Call-ID")):
+            call.receive(self, message)
+        elif message.status is not None:
             self.transactions.answered(message)
         elif message.value("CSeq").endswith("OPTIONS"):
             self.wire.send(message.answer())
@@ -207,6 +243,102 @@ class Lamp:
         return changed and max(changed, self.accepted)
 
 
+class Call:
+    """Both sides of one attempt to call, without audio. `dialogs` has the dialog of each side, and `invite` is what the callee got."""
+
+    answering: asyncio.Task[None]
+
+    def __init__(self, caller: Phone, callee: Phone, ring_seconds: float) -> None:
+        self.caller = caller
+        self.callee = callee
+        self.ring_seconds = ring_seconds
+        self.dialogs = {caller: Dialog(caller.uri, callee.uri), callee: Dialog(callee.uri, caller.uri)}
+        self.invite: Message | None = None
+        self.acknowledged = asyncio.Event()
+        self.has_bye = False
+        for phone in (caller, callee):
+            phone.calls[self.dialogs[caller].call_id] = self
+
+    async def dial(self) -> Any:
+        return await self.caller.ask(self.dialogs[self.caller], "INVITE", [self.caller.contact])
+
+    async def talk_and_hang_up(self) -> None:
+        await self.answering
+        if not self.acknowledged.is_set():
+            self.caller.figures.failed["ACK lost"] += 1
+            return
+
+        await pause(TALK_SECONDS)
+        phone, dialog = random.choice(list(self.dialogs.items()))
+        if not await phone.attempt_twice("BYE", lambda: phone.ask(dialog, "BYE", dialog.routes)):
+            return
+        if self.has_bye:
+            phone.figures.calls[self.callee.wire.name] += 1
+        else:
+            phone.figures.failed["BYE lost"] += 1
+
+    def receive(self, phone: Phone, message: Message) -> None:
+        method = message.value("CSeq").split()[1]
+        if message.status is not None:
+            if method == "INVITE" and message.status >= 200:
+                self.acknowledge(message)
+            phone.transactions.answered(message)
+        elif method == "INVITE":
+            self.ring(message)
+        elif method == "ACK":
+            # The ACK for a 482 lacks the tag, and must not hide that the ACK for the 200 was lost.
+            if "tag=" in message.value("To"):
+                self.acknowledged.set()
+        else:
+            self.has_bye |= method == "BYE"
+            phone.wire.send(message.answer())
+
+    def acknowledge(self, answer: Message) -> None:
+        """The ACK for a 200 follows the dialog's route. The ACK for a refusal has the INVITE's branch (RFC 3261 section 17.1.1.3)."""
+        dialog = self.dialogs[self.caller]
+        lines = [*(f"{name}: {answer.value(name)}" for name in ["From", "To", "Call-ID"]), f"CSeq: {answer.cseq()} ACK"]
+        if is_success(answer):
+            dialog.established(answer)
+            lines += dialog.routes
+        branch = new_branch() if is_success(answer) else re.findall(r"branch=([^;,]+)", answer.value("Via"))[0]
+        wire = self.caller.wire
+        wire.send(request("ACK", dialog.target, f"{wire.name} {wire.me}", branch, lines))
+
+    def ring(self, invite: Message) -> None:
+        if self.invite is None:
+            self.invite = invite
+            self.accept_dialog(invite)
+            self.answering = asyncio.create_task(self.answer(invite))
+        if invite.value("Via") == self.invite.value("Via"):
+            self.respond(invite, "180 Ringing")
+        else:
+            # The edge's retry through another dispatcher is a second copy of the call, which a phone refuses (RFC 3261 section 8.2.2.2).
+            self.callee.wire.send(invite.answer("482 Loop Detected"))
+
+    def accept_dialog(self, invite: Message) -> None:
+        dialog = self.dialogs[self.callee]
+        dialog.call_id = invite.value("Call-ID")
+        dialog.established(invite)
+        dialog.to_line = "To: " + invite.value("From")
+        # `established` has the caller's order of the routes.
+        dialog.routes.reverse()
+
+    async def answer(self, invite: Message) -> None:
+        """Repeats the 200 until its ACK, on every transport, because a proxy can lose either (RFC 3261 section 13.3.1.4)."""
+        await asyncio.sleep(self.ring_seconds)
+        for seconds in TIMER_E:
+            self.respond(invite, "200 OK")
+            with contextlib.suppress(TimeoutError):
+                await asyncio.wait_for(self.acknowledged.wait(), seconds)
+                return
+
+    def respond(self, invite: Message, status: str) -> None:
+        copied = [f"{name}: {value}" for name in ["Via", "Record-Route", "From", "Call-ID", "CSeq"] for value in invite.values(name)]
+        to_line = self.dialogs[self.callee].from_line.replace("From", "To", 1)
+        lines = [f"SIP/2.0 {status}", *copied, to_line, self.callee.contact, "Content-Length: 0", "", ""]
+        self.callee.wire.send("\r\n".join(lines).encode())
+
+
 def is_success(answer: Any) -> bool:
     return bool(answer and answer.status == 200)
 
@@ -223,8 +355,8 @@ async def pause(mean: float) -> None:
     await asyncio.sleep(random.uniform(0, 2 * mean))
 
 
-async def refresh(lamps: list[Lamp]) -> None:
-    await asyncio.gather(*(lamp.subscribe() for lamp in lamps))
+async def refresh(phones: list[Phone], lamps: list[Lamp]) -> None:
+    await asyncio.gather(*(phone.register() for phone in phones), *(lamp.subscribe() for lamp in lamps))
 
 
 async def await_first_notifies(lamps: list[Lamp], figures: Figures) -> None:
@@ -251,16 +383,19 @@ async def main() -> None:
         for position, phone in enumerate(phones):
             await phone.open(TRANSPORTS[position % len(TRANSPORTS)], f"127.0.1.{position + 1}", arguments.edge, trust, tasks)
             lamps += [Lamp(phone, phones[position - key - 1]) for key in range(LAMPS_PER_PHONE)]
-        await refresh(lamps)
+        await refresh(phones, lamps)
         await await_first_notifies(lamps, figures)
         for position, phone in enumerate(phones):
             tasks.create_task(phone.publish())
-            tasks.create_task(phone.keep_asking(phones[position - LAMPS_PER_PHONE - 1]))
+            tasks.create_task(phone.keep_calling(phones))
+            tasks.create_task(phone.keep_asking(phones[position - LAMPS_PER_PHONE - 1], registers=position % 2 == 0))
         print(json.dumps({"ready": len(lamps)}), flush=True)
 
         while step := await asyncio.to_thread(sys.stdin.readline):
             if step.strip() == "refresh":
-                await refresh([lamp for phone in phones for lamp in phone.lamps.values() if lamp.accepted])
+                await refresh(phones, [lamp for phone in phones for lamp in phone.lamps.values() if lamp.accepted])
+            if step.strip() == "await calls":
+                await asyncio.gather(*(phone.await_call() for phone in phones))
             for phone in phones:
                 for lamp in phone.lamps.values():
                     lamp.measure()

@@ -3,7 +3,8 @@
 
 Kamailio, the example billing server and phones on UDP, TCP and TLS run on this computer. The chart is deployed as Argo CD or Flux does it,
 into the cluster of kubectl's configuration. Each event prints rows of a table. A row passes if no lamp has waited for more than 2 s, if one
-repetition has hidden each refusal, and if the status says that all is well within 30 s after the event.
+repetition has hidden each refusal, if each answered call could be ended, and if the status says that all is well within 30 s after
+the event.
 
 IMAGE, the cluster, and the variables NAMESPACE, KEEP, OLD_CHART, OLD_IMAGE, NODE_CONTROL and TESTS_NO_SKIP are as for run.py.
 The events drain and break nodes, so use a cluster for tests. BILLING is the example server [target/debug/examples/billing], which
@@ -118,7 +119,8 @@ class Provider:
         self.recipe.start_edge()
         self.status = StatusWatch(self.recipe.folder / "status.log")
         self.start_phones(CUSTOMER)
-        print("| event | longest wait of a lamp | slowest request | refused once | the status said | result |\n|---|---|---|---|---|---|")
+        print("| event | longest wait of a lamp | slowest request | calls | refused once | the status said | result |")
+        print("|---|---|---|---|---|---|---|")
         with self.row("nothing"):
             pass
 
@@ -128,10 +130,13 @@ class Provider:
         with self.row("upgrade from the last release"):
             self.sync_managers_first()
 
-        with self.row("back to the last release, after a refresh"):
+        with self.row("back to the last release, after a refresh") as row:
             self.sync(released)
-            # In the last release a subscription depends on the connection on which it came, so only a refresh opens the way to its phone.
-            self.figures += [figures | {"waited_ms": 0} for figures in self.reopen()]
+            # In the last release a subscription or a registration depends on the connection on which it came, so only a refresh opens the
+            # way to its phone.
+            before = self.reopen()
+            self.figures += [figures | {"waited_ms": 0, "failed": without_calls(figures["failed"])} for figures in before]
+            row.notes.append(f"failed before the refresh: {listed(total(before, 'failed')) or 'none'}")
 
         with self.row("upgrade again, and its finish"):
             self.sync_managers_first()
@@ -234,9 +239,11 @@ class Provider:
         self.figures = []
         yield row
         ended = time.monotonic()
-        time.sleep(MEASUREMENT_SECONDS)
         if row.is_well and not self.status.is_well_after(ended):
             row.faults.append(f"the status is not well after {STATUS_SECONDS} s")
+        # A call that the event has broken fails only after 32 s, and would otherwise count for the next event.
+        self.figures += self.step("await calls")
+        time.sleep(max(0, ended + MEASUREMENT_SECONDS - time.monotonic()))
         if not row.is_well and self.status.well_at > ended:
             row.faults.append("the status says that all is well")
         # The refresh shows that each subscription still exists, and lets the next event begin with lamps that follow.
@@ -247,10 +254,10 @@ class Provider:
             self.reopen()
 
     def reopen(self) -> list[Any]:
-        """Refreshes the subscriptions, and gives the lamps their time. Returns the figures until then."""
+        """Refreshes the registrations and subscriptions, and gives the lamps and the calls their time. Returns the figures until then."""
         figures = self.step("refresh")
         time.sleep(LAMP_TIME)
-        return figures + self.step("the lamps are right")
+        return figures + self.step("await calls")
 
     def step(self, name: str) -> list[Any]:
         return [phones.step(name) for phones in self.customers]
@@ -264,15 +271,22 @@ class Provider:
             row.faults.append(f"failed: {listed(failed)}")
         if set(total(self.figures, "published")) != set(TRANSPORTS):
             row.faults.append("a transport has published nothing")
+        calls = total(self.figures, "calls")
+        if not calls:
+            row.faults.append("no call was completed")
         self.report.is_good &= not row.faults
         result = "; ".join(["NO" if row.faults else "ok", *row.faults, *row.notes])
         said = ", ".join(self.status.take_findings()) or "all is well"
         refused = listed(total(self.figures, "refused")) or "none"
-        print(f"| {event} | {waited:.2f} s | {slowest:.2f} s | {refused} | {said} | {result} |", flush=True)
+        print(f"| {event} | {waited:.2f} s | {slowest:.2f} s | {calls.total()} | {refused} | {said} | {result} |", flush=True)
 
 
 def total(all_figures: list[Any], name: str) -> collections.Counter[str]:
     return sum((collections.Counter(figures[name]) for figures in all_figures), collections.Counter())
+
+
+def without_calls(counts: dict[str, int]) -> dict[str, int]:
+    return {name: number for name, number in counts.items() if not name.startswith(("INVITE", "ACK", "BYE"))}
 
 
 def listed(counts: collections.Counter[str]) -> str:
@@ -310,11 +324,11 @@ def run_events(provider: Provider, events: list[str]) -> None:
             getattr(provider, event)()
         except Skipped as reason:
             provider.report.skipped.append(event)
-            print(f"| {event} | | | | | skipped, because {reason} |", flush=True)
+            print(f"| {event} | | | | | | skipped, because {reason} |", flush=True)
         except (Failed, OSError) as failure:
             # The cluster is in an unknown state, so the later events would show nothing.
             provider.report.is_good = False
-            print(f"| {event} | | | | | NO; {failure}; the later events were not run |", flush=True)
+            print(f"| {event} | | | | | | NO; {failure}; the later events were not run |", flush=True)
             return
 
 
