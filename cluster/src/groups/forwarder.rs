@@ -11,6 +11,7 @@ use placement::{GroupId, NodeId, Urgency};
 use proto::v1::{Proposal, ProposalUrgency, ProposeOutcome, ProposeReply, ProposeRequest};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Response, Status, Streaming};
+use tracing::debug;
 
 use crate::calls::{ANSWER_WAIT, Call, Calls};
 use crate::config::NodeLimits;
@@ -95,6 +96,7 @@ impl Forwarder {
                 // The leader may have accepted the batch, so its commands must not be reported as failed.
                 Some(ProposeOutcome::Unspecified) | None => own.unanswered(&batch),
             }
+            debug!(group = %own.group, %leader, commands = batch.len(), ?outcome, "The leader has not accepted commands; they are sent again");
             tokio::time::sleep(PAUSE).await;
         })
     }

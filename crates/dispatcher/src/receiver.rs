@@ -3,6 +3,7 @@
 //! No method waits while it has the proxy, because all other messages would wait too. The socket determines whether a message is from a
 //! phone or a manager, never its content; otherwise a phone could pose as a manager.
 
+mod request_log;
 pub mod sender;
 
 use std::collections::BTreeMap;
@@ -186,7 +187,7 @@ impl Receiver {
         let sent =
             self.with_proxy(|proxy, now, sender| proxy.handle_manager_request(message, source, now, sender));
         let Err(refusal) = sent else { return };
-        debug!(manager = %source, %refusal, "Refused a manager's request");
+        debug!(manager = %source, call_id = message.call_id(), %refusal, "Refused a manager's request");
         self.metrics.answered(refusal.status());
         if let Some(response) = refusal.response(message)
             && let Err(unsent) = reply.push(response)

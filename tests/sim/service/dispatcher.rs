@@ -492,7 +492,9 @@ impl proxy::Network for Sockets<'_> {
 
     fn note(&mut self, note: ProxyEvent<'_>) {
         match note {
-            ProxyEvent::Retried => self.seen.count(Seen::RequestTriedElsewhere),
+            ProxyEvent::Retried | ProxyEvent::SentAgain { .. } => {
+                self.seen.count(Seen::RequestTriedElsewhere)
+            }
             // The proxy reports this event only for a request that all managers have refused.
             ProxyEvent::Responded { status: 503, .. } => self.seen.count(Seen::RequestRefusedByAll),
             ProxyEvent::Full { queue: Queue::Notifies, .. } => self.seen.count(Seen::ConnectionBusy),

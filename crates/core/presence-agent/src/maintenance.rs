@@ -9,6 +9,7 @@ use proto::v1;
 use proto::v1::command::Kind;
 use sip::Instant;
 use sip::transaction::TRANSACTION_LIFETIME;
+use tracing::debug;
 
 use crate::context::pending::Waiting;
 use crate::context::{Context, Outbox};
@@ -16,6 +17,7 @@ use crate::environment::Environment;
 use crate::features::ownership::{Ownership, rank_of};
 use crate::notifier::Notifier;
 use crate::shard::{Level, RecentChanges, Shard, Subscription};
+use crate::subscription_log::TARGET;
 use crate::values::{LeaderView, Now};
 
 /// When each task is due next. A command is proposed again only after the previous one ended.
@@ -152,6 +154,8 @@ impl Maintenance {
                 }
                 if is_committed {
                     cx.outbox.tick_now();
+                } else {
+                    debug!(target: TARGET, group = %cx.config.group, from = %node, "A takeover is not committed");
                 }
             }
             _ => {}
@@ -178,6 +182,7 @@ impl Maintenance {
     fn take_over_silent(&mut self, cx: &mut Context<'_>, leading: LeaderView<'_>) -> Vec<NodeId> {
         let survivors = survivors(cx, leading);
         if survivors.is_empty() {
+            debug!(target: TARGET, group = %cx.config.group, "No manager can take over subscriptions");
             return survivors;
         }
         let owners = cx.shard.owners();
@@ -206,6 +211,10 @@ impl Maintenance {
         if takeover.proposed > 0 && (from_slot == 0 || takeover.proposed == MAX_PENDING_TAKEOVERS) {
             return;
         }
+        debug_assert!(
+            !survivors.contains(&lost),
+            "a takeover gives nothing to a manager whose lease has ended"
+        );
         takeover.proposed += 1;
         let to_slot = cx.shard.slots_of(lost, from_slot, SUBSCRIPTIONS_PER_TAKEOVER);
         // After the last slot begin again: the manager may have got subscriptions in earlier slots meanwhile.
@@ -223,6 +232,16 @@ impl Maintenance {
                 cx.outbox.propose(Waiting::Nothing, Kind::MoveSubscriptions(moves));
             }
         }
+        debug!(
+            target: TARGET,
+            group = %cx.config.group,
+            from = %lost,
+            ?survivors,
+            lacks_catalogue = cx.shard.is_lagging(lost),
+            from_slot,
+            to_slot,
+            "Proposing a takeover"
+        );
         let take = v1::TakeOver {
             node: lost.0,
             incarnation: recorded_incarnation(cx.shard, lost),

@@ -98,8 +98,19 @@ pub enum ProxyEvent<'a> {
     /// The proxy itself answers a request of a phone with this status.
     Answered(u16),
     Refused {
+        request: &'a Message,
         from: &'a Flow,
         refusal: &'a ProxyRefusal,
+    },
+    /// A request gets no response from this proxy, for this cause.
+    Unanswered {
+        request: &'a Message,
+        cause: &'static str,
+    },
+    /// A request goes to a manager, and not for the first time. It is not parsed, because that would slow an overloaded dispatcher.
+    SentAgain {
+        request: &'a Bytes,
+        manager: ManagerId,
     },
     Throttled {
         excess: Excess,
@@ -110,7 +121,7 @@ pub enum ProxyEvent<'a> {
         queue: Queue,
         times: u64,
     },
-    /// A request was sent again, to another manager or server.
+    /// A request was sent again, to another server of an upstream.
     Retried,
     /// A probe was sent to a phone.
     Probed,

@@ -9,9 +9,9 @@ use proxy::{DropReason, Network, ProxyEvent, Queue, ServerAddress, Unsent, keep_
 use sip::Transport;
 use sip::remote::RemoteServer;
 use tls::LogLimit;
-use tracing::{debug, info, warn};
+use tracing::{info, warn};
 
-use crate::receiver::Receiver;
+use crate::receiver::{Receiver, request_log};
 use crate::transport::source_addresses::is_present;
 
 /// The [`Network`] of the proxy. No method waits: a message is queued, or the method says why it is not.
@@ -153,8 +153,13 @@ impl Network for Sender<'_> {
             ProxyEvent::Responded { key, status } => receiver.tracer.end(key, status),
             ProxyEvent::Completed(phone) => receiver.connections.request_completed(phone),
             ProxyEvent::Answered(status) => metrics.answered(status),
-            ProxyEvent::Refused { from, refusal } => {
-                debug!(remote = %from.remote, %refusal, "Refused a phone's request");
+            ProxyEvent::Refused { request, from, refusal } => request_log::refused(request, from, refusal),
+            ProxyEvent::Unanswered { request, cause } => request_log::unanswered(request, cause),
+            ProxyEvent::SentAgain { request, manager } => {
+                metrics.retried.increment(1);
+                let members = receiver.members.load();
+                let name = members.link(manager).map(|link| link.name.as_str());
+                request_log::sent_again(request, name, &receiver.config.proxy.limits.inner_message);
             }
             ProxyEvent::Throttled { excess, is_answered } => metrics.throttled(excess, is_answered),
             ProxyEvent::Dropped(reason) => metrics.dropped(reason),

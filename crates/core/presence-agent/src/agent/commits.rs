@@ -5,6 +5,7 @@ use presence::position::Position;
 use prost::Message as _;
 use proto::v1;
 use proto::v1::command::Kind;
+use tracing::debug;
 
 use super::{Agent, context, server};
 use crate::api::{ApiReply, Cause};
@@ -17,7 +18,7 @@ use crate::operations::writes;
 use crate::requests::client_request::ClientRequest;
 use crate::requests::responses::{self, Refusal};
 use crate::shard::{CommandRefusal, Effect, Outcome};
-use crate::subscription_log::log_request;
+use crate::subscription_log::{TARGET, log_request};
 use crate::values::{LogEntry, Now, Ticket};
 
 impl Agent {
@@ -88,6 +89,10 @@ impl Agent {
     pub fn handle_failed(&mut self, ticket: Ticket, now: Now) {
         match self.outbox.pending.take(ticket) {
             Some(Waiting::Commit { client, .. }) => {
+                log_request!(
+                    client,
+                    "The log has not taken the command: it has no leader, or its queue is full"
+                );
                 self.responder.refuse(&mut context!(self, now), client, &Refusal::Unavailable)
             }
             Some(Waiting::Api(ticket) | Waiting::Upload(ticket, _)) => {
@@ -117,7 +122,7 @@ impl Agent {
 
     /// Ends the transaction of a request that may be stored.
     fn leave_unanswered(&mut self, client: &ClientRequest, now: Now) {
-        log_request!(client, "Left a SUBSCRIBE unanswered, because its outcome in the log is unknown");
+        log_request!(client, "Left a request unanswered, because its outcome in the log is unknown");
         self.outbox.pending.note_lost(client.id.key, now.monotonic);
         self.responder.transactions.abandon(&client.transaction);
     }
@@ -233,6 +238,15 @@ impl Agent {
             Effect::CatalogueChanged(news) => self.share_catalogue(Some(news), now),
             effect => {
                 let cx = &mut context!(self, now);
+                if let Effect::PresentityChanged(key) = &effect {
+                    debug!(
+                        target: TARGET,
+                        presentity = key.as_str(),
+                        position = %cx.shard.position(),
+                        subscriptions = cx.shard.presentity(key).map_or(0, |state| state.watchers.len()),
+                        "The state has changed"
+                    );
+                }
                 self.notifier.handle_effect(cx, &effect);
                 self.jobs.handle_effect(cx, &effect);
                 self.vouches.handle_effect(cx, &effect);

@@ -375,7 +375,10 @@ impl Notifier {
             Effect::SubscriptionStateSet(id) => self.handle_state_set(cx, id),
             Effect::SubscriptionEnded(id) => self.disown(id),
             Effect::MayBeLeftover(id) => self.check_leftover(cx, id),
-            Effect::SubscriptionMoved { id, to, .. } if to == cx.config.node => self.handle_gained(cx, id),
+            Effect::SubscriptionMoved { id, from, to, .. } if to == cx.config.node => {
+                log_subscription!(cx.shard.subscription(id), %from, "Took over the subscription");
+                self.handle_gained(cx, id)
+            }
             Effect::SubscriptionMoved { id, from, .. } if from == cx.config.node => self.hand_over(cx, id),
             _ => {}
         }
@@ -399,7 +402,13 @@ impl Notifier {
                 ClientOutput::Retransmit(bytes, tag) => {
                     let tag = tag.clone();
                     // Without a lease another manager may own the subscription, and this copy could follow its newer NOTIFY.
-                    if !cx.now.has_lease() && matches!(tag, NotifyTarget::Subscription { .. }) {
+                    if !cx.now.has_lease()
+                        && let NotifyTarget::Subscription { id, .. } = tag
+                    {
+                        log_subscription!(
+                            cx.shard.subscription(id),
+                            "Withheld a retransmission: this manager has no lease"
+                        );
                         continue;
                     }
                     // Skip a dispatcher that lags: the first copy probably still waits in its queue, and another copy would
@@ -502,6 +511,10 @@ impl Notifier {
         let may_be_due =
             has_no_position || cx.shard.node(cx.config.node).is_none_or(|node| node.may_be_due(id, due));
         self.own(cx, id, if may_be_due { Position::default() } else { due });
+        log_subscription!(
+            live.filter(|_| !may_be_due),
+            "The watcher has the newest state from the previous owner"
+        );
         self.wake(cx, id);
         if has_no_position {
             self.lists.mark_all(id);
@@ -601,6 +614,7 @@ impl Notifier {
         let NotifyTarget::Subscription { id, epoch } = tag else { return };
         log_subscription!(
             cx.shard.subscription(id),
+            sent_in_epoch = epoch,
             status,
             result = disposition.as_str(),
             "A NOTIFY has ended"
@@ -678,6 +692,10 @@ impl Notifier {
     }
 
     fn raise_epoch(&mut self, cx: &mut Context<'_>, id: SubscriptionId, epoch: u32) {
+        log_subscription!(
+            cx.shard.subscription(id),
+            "Raising the epoch, so that the next NOTIFY has a higher CSeq"
+        );
         cx.outbox.propose(Waiting::RaiseEpoch(id), Kind::RaiseEpoch(v1::RaiseEpoch { id: id.0, epoch }));
     }
 

@@ -394,6 +394,11 @@ impl Notifier {
                 self.deliveries.is_in_flight(id, notify.branch),
                 "a dialog has one NOTIFY in flight"
             );
+            debug_assert_eq!(
+                notify.cseq >> Subscription::CSEQ_BITS,
+                notify.subscription.epoch,
+                "a CSeq has the epoch of the log"
+            );
             debug_assert!(notify.cseq < 1 << 31, "a dialog ends before its epochs are used up");
         }
         let whole = |document| Some(Body { document, is_deflated: false });

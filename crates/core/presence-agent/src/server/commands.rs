@@ -21,6 +21,7 @@ use crate::requests::responses::{self, Refusal};
 use crate::requests::subscribe::{SubscribeKind, SubscribeRequest, supports_lists};
 use crate::server::{Server, bindings, quota_wait};
 use crate::shard::{CommandRefusal, Outcome, SubscriptionId, WatcherStatus};
+use crate::subscription_log::log_request;
 
 impl Server<'_> {
     /// Proposes the command of the request. Reads are proposed too, so that the response is never older than an
@@ -137,6 +138,7 @@ impl Server<'_> {
             // A split came after the count of the account's subscriptions, and the command changed nothing. Count again. A 503 would fail a
             // SUBSCRIBE that nothing is wrong with.
             (_, Outcome::Refused(CommandRefusal::OutdatedId)) => {
+                log_request!(client, "Processing a request again, because a split has overtaken it");
                 let request = client.request.clone();
                 if let Ok(checked) = request.checked() {
                     self.start_request(cx, client, &checked);
@@ -145,6 +147,10 @@ impl Server<'_> {
             // The command has missed its deadline and changed nothing. Drop the transaction, so that a retransmission is
             // proposed again with a new deadline.
             (_, Outcome::Refused(CommandRefusal::Late)) => {
+                log_request!(
+                    client,
+                    "Left a request unanswered, because it reached the log after its deadline"
+                );
                 self.responder.transactions.abandon(&client.transaction)
             }
             // The command changed a feature key. If it is stored, the subscription follows. If the call rules have changed meanwhile, the
@@ -182,6 +188,13 @@ impl Server<'_> {
                 let to_tag = cx.keys.tags.response_tag(client.id.key);
                 // The record may last longer, but a response must not extend the lifetime (RFC 3903 section 6, step 4).
                 let granted = lifetime.0.min(publish.expires);
+                log_request!(
+                    client,
+                    event = publish.package.name,
+                    expires = granted,
+                    source = client.source,
+                    "Accepted a PUBLISH"
+                );
                 let bytes = responses::published(&client.request, &to_tag, tag.as_str(), granted);
                 self.responder.respond(cx, client, bytes);
             }

@@ -45,6 +45,7 @@ use crate::server::quota_wait::QuotaWait;
 use crate::server::responder::Responder;
 use crate::server::senders::Senders;
 use crate::shard::{Bound, FoundingSwitch};
+use crate::subscription_log::log_message;
 use crate::values::LinkId;
 
 /// The parts of the agent that a SIP request can change, during one input.
@@ -85,6 +86,7 @@ impl Server<'_> {
         let checked = match checked {
             Ok(checked) => checked,
             Err(fault) => {
+                log_message!(&request, None, ?fault, "Refused a malformed request");
                 let bytes =
                     responses::refused(&request, &cx.keys.tags.response_tag(key), &Refusal::Fault(fault));
                 return cx.outbox.push(AgentOutput::Respond { link, bytes });
@@ -104,7 +106,11 @@ impl Server<'_> {
             let to_tag = cx.keys.tags.response_tag(key);
             return self.answer_options(cx, link, request, &checked, to_tag, main_address);
         }
-        match self.responder.transactions.receive(&request, &checked.via, cx.now.monotonic) {
+        let received = self.responder.transactions.receive(&request, &checked.via, cx.now.monotonic);
+        if let Some(cause) = why_not_processed(&received) {
+            log_message!(&request, main_address.as_ref(), cause, "Did not process a request");
+        }
+        match received {
             Received::New(transaction) => {
                 let phone = phone_via(&checked);
                 let source = phone.source();
@@ -224,6 +230,18 @@ impl Server<'_> {
             }
             Err(refusal) => self.responder.refuse_stateless(cx, client, &refusal),
         }
+    }
+}
+
+/// Returns why a request gets no new transaction, for the log.
+fn why_not_processed(received: &Received) -> Option<&'static str> {
+    match received {
+        Received::New(_) => None,
+        Received::Repeat(Some(_)) => Some("it is a retransmission, which gets the first response again"),
+        Received::Repeat(None) => {
+            Some("it is a retransmission, and the first copy waits for billing or the log")
+        }
+        Received::Full => Some("the table of server transactions is full"),
     }
 }
 

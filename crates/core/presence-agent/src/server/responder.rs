@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use placement::{PresentityKey, Slot};
 use presence::time::Timestamp;
-use sip::Message;
 use sip::control::Onward;
 use sip::transaction::ServerTransactions;
+use sip::{Message, Method};
 
 use crate::config::AgentConfig;
 use crate::context::{AgentOutput, Context};
@@ -15,7 +15,7 @@ use crate::requests::register::RegisterRequest;
 use crate::requests::responses::{self, Refusal};
 use crate::requests::subscribe::SubscribeRequest;
 use crate::shard::Bound;
-use crate::subscription_log::log_request;
+use crate::subscription_log::{log_message, log_request};
 use crate::values::LinkId;
 
 pub(crate) struct Responder {
@@ -151,7 +151,9 @@ pub(super) fn pass_request(
     message: Message,
     main: Option<PresentityKey>,
 ) {
-    cx.outbox.pass_request(cx.env.slots.group_of(slot), RoutedRequest { link, message, main });
+    let group = cx.env.slots.group_of(slot);
+    log_message!(&message, main.as_ref(), %group, "Passed a request to the group of its presentity");
+    cx.outbox.pass_request(group, RoutedRequest { link, message, main });
 }
 
 /// Counts the limit that has caused a refusal, if any.
@@ -173,9 +175,14 @@ fn note_bound(cx: &mut Context<'_>, refusal: &Refusal) {
 fn refusal_response(cx: &mut Context<'_>, client: &ClientRequest, refusal: &Refusal) -> Option<Bytes> {
     let (status, _) = refusal.status();
     if status == 503 && cx.outbox.pending.has_copy(client.id.key, cx.now.monotonic) {
+        log_request!(client, "Withheld a 503, because another copy of the request may be stored");
         return None;
     }
-    log_request!(client, status, cause = refusal.cause(), "Refused a SUBSCRIBE");
+    if client.request.method() == Method::Subscribe {
+        log_request!(client, status, cause = refusal.cause(), "Refused a SUBSCRIBE");
+    } else {
+        log_request!(client, status, cause = refusal.cause(), source = client.source, "Refused a PUBLISH");
+    }
     let bytes = responses::refused(&client.request, &cx.keys.tags.response_tag(client.id.key), refusal);
     if status == 503 {
         for _ in 0..client.repeats {

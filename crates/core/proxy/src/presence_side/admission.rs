@@ -57,6 +57,8 @@ impl PresenceSide {
             let spread = placement::hash(request.call_id().as_bytes()) % (wait + 1);
             let refusal = ProxyRefusal::Throttled(excess.reason(), Duration::from_secs(wait + spread));
             self.refuse(request, from, refusal, network);
+        } else {
+            network.note(ProxyEvent::Unanswered { request, cause: excess.reason() });
         }
         false
     }

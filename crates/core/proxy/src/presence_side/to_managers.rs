@@ -35,6 +35,7 @@ impl PresenceSide {
             if self.is_draining {
                 // Send no response. A phone on UDP retransmits, and a load balancer sends that copy to another dispatcher; a connection is
                 // closed soon.
+                network.note(ProxyEvent::Unanswered { request, cause: "the dispatcher stops" });
                 return network.note(ProxyEvent::Dropped(DropReason::Draining));
             }
             if self.pending.was_refused(key, now) {
@@ -104,6 +105,8 @@ impl PresenceSide {
         let key = request.checked().ok().map(|checked| InnerBranch::of(request, &checked, from).key);
         if key.is_none_or(|key| self.pending.try_refuse(key, now)) {
             self.refuse(request, from, refusal, network);
+        } else {
+            network.note(ProxyEvent::Unanswered { request, cause: "an earlier copy may be stored" });
         }
     }
 
@@ -204,7 +207,7 @@ impl PresenceSide {
             match output {
                 RequestAction::Send { key, manager, request, retry } => {
                     if retry {
-                        network.note(ProxyEvent::Retried);
+                        network.note(ProxyEvent::SentAgain { request: &request, manager });
                     }
                     // Report the failure at once. Otherwise the request would wait for the time-out of a manager that never got it.
                     if network.request_manager(manager, request).is_err() {
@@ -246,7 +249,11 @@ impl PresenceSide {
             SenderAuthentication::Unverified => None,
             SenderAuthentication::VerifiedByUpstream => {
                 let message = self.parse(request.clone())?;
-                debug_assert_eq!(message.method(), Method::Message, "see `sip::Signed`");
+                debug_assert_eq!(
+                    message.method(),
+                    Method::Message,
+                    "a dispatcher vouches only for the sender of a MESSAGE"
+                );
                 Some(self.own_requests.sign(&message))
             }
             SenderAuthentication::OfPeer(watcher) => {
@@ -261,6 +268,7 @@ impl PresenceSide {
     fn give_up(&self, request: Bytes, network: &mut dyn Network) {
         network.note(ProxyEvent::TimedOut);
         let Some(request) = self.parse(request) else { return };
+        network.note(ProxyEvent::Unanswered { request: &request, cause: "no manager has answered in time" });
         if let Ok(back) = forward::return_path(&request, &self.local) {
             network.note(ProxyEvent::Completed(&back.to));
         }
@@ -274,6 +282,7 @@ impl PresenceSide {
             Err(reason) => return network.note(ProxyEvent::Dropped(reason)),
         };
         let refusal = self.unavailable();
+        network.note(ProxyEvent::Refused { request, from: &back.to, refusal: &refusal });
         let response = self.refusal_for(&back.to, refusal, request);
         let Some(response) = response.and_then(|bytes| self.parse(bytes)) else { return };
         network.note(ProxyEvent::Answered(refusal.status()));

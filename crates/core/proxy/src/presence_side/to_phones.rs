@@ -125,7 +125,7 @@ impl PresenceSide {
 
     /// Answers the request of a phone with a refusal.
     pub fn refuse(&self, request: &Message, from: &Flow, refusal: ProxyRefusal, network: &mut dyn Network) {
-        network.note(ProxyEvent::Refused { from, refusal: &refusal });
+        network.note(ProxyEvent::Refused { request, from, refusal: &refusal });
         self.reply(request, from, refusal.status(), network, |noted| self.refusal_for(from, refusal, noted));
     }
 

@@ -15,7 +15,7 @@ use tls::ReadHalf;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::time::timeout;
-use tracing::{info, warn};
+use tracing::{debug, info, warn};
 
 use super::{LIMITS, Links};
 use crate::links::managers::note_dropped;
@@ -96,6 +96,10 @@ impl Links {
         // While the queue is full nothing is read, so the dispatcher uses the next manager.
         if let Err(TrySendError::Full(input)) = driver.inputs.try_send(input) {
             counter!(FULL, "bound" => "inputs").increment(1);
+            debug!(
+                link = link.0,
+                "The queue of a group is full, so the connection of a dispatcher is not read"
+            );
             let _ = driver.inputs.send(input).await;
         }
     }

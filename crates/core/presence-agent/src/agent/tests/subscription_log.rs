@@ -34,13 +34,32 @@ fn the_log_explains_a_subscription_from_its_challenge_to_its_end() {
         ("Ending the subscription", "its NOTIFYs fail"),
     ];
     let log = String::from_utf8(LOG.take()).unwrap();
-    assert_eq!(log.lines().count(), expected.len(), "{log}");
-    for (line, (step, detail)) in log.lines().zip(expected) {
+    let lines: Vec<_> = log.lines().filter(|line| line.contains("call_id=")).collect();
+    assert_eq!(lines.len(), expected.len(), "{log}");
+    for (line, (step, detail)) in lines.iter().zip(expected) {
         for part in [step, detail, r#"call_id="lamp""#, "bob@lab.test", "alice@lab.test"] {
             assert!(line.contains(part), "{part} is not in {line}");
         }
     }
     assert!(!log.contains("nonce"), "{log}");
+}
+
+#[test]
+fn one_field_finds_the_publishes_of_a_presentity_and_no_line_has_their_document() {
+    const PUBLISH: &str = "PUBLISH sip:bob@lab.test";
+    let document = "<presence xmlns='urn:ietf:params:xml:ns:pidf' entity='sip:bob@lab.test'><note>dentist</note></presence>";
+    let mut manager = Manager::start(config(true), None);
+    capture_log();
+
+    manager.request(PUBLISH, "SIP-If-Match: unknown\r\n", document);
+    manager.request(PUBLISH, "", document);
+
+    let log = String::from_utf8(LOG.take()).unwrap();
+    let found: Vec<_> = log.lines().filter(|line| line.contains(r#"presentity="bob@lab.test""#)).collect();
+    let steps = ["Refused a PUBLISH", "status=412", "Accepted a PUBLISH", "The state has changed"];
+    let places = steps.map(|step| found.iter().position(|line| line.contains(step)));
+    assert!(places.iter().all(Option::is_some) && places.is_sorted(), "{log}");
+    assert!(!log.contains("dentist"), "{log}");
 }
 
 fn answer_notify(manager: &mut Manager, status: u16) {

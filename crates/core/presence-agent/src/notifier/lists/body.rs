@@ -136,6 +136,12 @@ impl Lists {
             let shrunk = |room: usize| room * limit / bytes.len().max(limit + 1) * 9 / 10;
             rooms = MessageSizes { usual: shrunk(rooms.usual), max: shrunk(rooms.max) };
         };
+        debug_assert!(
+            !choice.is_full
+                || choice.others != Detail::Nothing
+                || list.places().map(|place| list.size(place, Detail::Uri)).sum::<usize>() > rooms.max,
+            "a full state names every entry, if that fits"
+        );
         choice.places.iter().for_each(|place| list.set_sent(*place, 1));
         let was_needed = choice.is_full && std::mem::take(&mut list.needs_full);
         list.in_flight = Some(InFlight { partial: (!choice.is_full).then_some(choice.places), was_needed });
