@@ -105,6 +105,27 @@ fn every_page_is_within_two_links_of_the_readme_without_the_table_of_contents() 
 }
 
 #[test]
+fn every_invariant_leads_to_the_file_that_checks_it() {
+    let architecture = read(&root().join("ARCHITECTURE.md"));
+    let section = between(&architecture, "\n## Invariants\n", "\n## ").next().unwrap();
+    let numbers = section.lines().filter_map(|line| line.split_once(". **")?.0.parse::<u32>().ok());
+    let files = files();
+    let mut checked = BTreeSet::new();
+
+    for row in section.lines().filter(|line| line.ends_with("` |")) {
+        let cells: Vec<_> = row.trim_matches('|').split('|').map(str::trim).collect();
+        let [number, check, path] = cells[..] else { panic!("a row has three cells: {row}") };
+        let name_or_message = check.split('`').nth(1).unwrap_or(check);
+        let mut named = files.iter().filter(|file| file.ends_with(path.trim_matches('`')));
+        assert!(named.any(|file| read(file).contains(name_or_message)), "{row}");
+        checked.insert(number.parse::<u32>().unwrap());
+    }
+
+    assert!(!checked.is_empty());
+    assert_eq!(checked, numbers.collect());
+}
+
+#[test]
 fn links_and_anchors_are_found_outside_code_only() {
     let text = "## To 0.3.0, `ctl`\n[a\nb](x.md#y) `[c](d)` [e](https://example.com) <a id=\"old\"></a>\n\
                 ```\n# comment\n[f](g)\n```\n";

@@ -239,7 +239,8 @@ impl World {
     }
 
     pub fn violated(&mut self, rule: Rule, detail: String) {
-        if self.options.only.is_none_or(|only| only == rule) {
+        // A failed assertion ends the run, so the wanted rule cannot fail any more. Ignored, it would look like a run without a violation.
+        if rule == Rule::AssertionsHold || self.options.only.is_none_or(|only| only == rule) {
             self.invariants.violation.get_or_insert(Violation { rule, at: self.now, detail });
         }
     }
