@@ -21,7 +21,8 @@ pub(crate) fn judge(observations: &Observations, verdict: &mut ClusterVerdict) {
             "Repair billing, and do not restart the auth-adapters meanwhile; see \"VedetteBillingDown\" in docs/monitoring.md.",
         )
     } else if is_failing || load.calls_per_second == 0 {
-        // The adapter needs 10 s of silence to call billing down. Until then the operator must not be told to wait.
+        // The adapter needs 10 s of silence to call billing down. Without this branch the finding would advise until then
+        // to wait for the end of a burst, although billing may hang.
         FindingKind::BillingSlow.at(
             part,
             format!("Billing leaves calls unanswered, so new requests of phones wait or get 503: {figures}."),

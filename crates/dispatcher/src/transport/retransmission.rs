@@ -2,7 +2,7 @@
 //!
 //! While a line is down, TCP doubles the pause between its retransmissions up to two minutes (RFC 6298 section 5.5). When the line is back,
 //! every message to the phone waits for the end of that pause, also if the phone sends meanwhile. Linux 6.15 can limit the pause. On an older
-//! kernel [`WatchedSocket`] resets the connection when the phone is heard, so that the phone opens a new one.
+//! kernel [`WatchedSocket`] resets the connection when data of the phone arrives, so that the phone opens a new one.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
