@@ -22,7 +22,7 @@ jobs:
       matrix:
         include:
           - name: code
-            arguments: --no-skip cases seeds mutants planted ignored fuzz openid
+            arguments: --no-skip cases seeds core mutants planted ignored fuzz openid
           - name: neighbours
             arguments: --no-skip upgrade rolls members clients scim pbx package returns
           - name: faults
