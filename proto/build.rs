@@ -13,7 +13,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let pool = files::read(".")?;
     let all = FileDescriptorSet { file: pool.file_descriptor_protos().cloned().collect() };
     let mut messages = prost_build::Config::new();
-    messages.bytes(["."]);
+    messages.bytes(["."]).btree_map([".vedette.v1.Clause"]);
     // prost's own `Debug` defines a type for each field, and is compiled even for the messages that are never printed.
     messages.skip_debug(["."]).type_attribute(".", "#[derive(Debug)]");
     messages.compile_fds(all)?;

@@ -51,6 +51,7 @@ const PURE: &[&str] = &[
     "crates/core/placement",
     "crates/protocol/sip",
     "crates/support/notation",
+    "crates/support/reasons",
     "crates/support/settings",
     "crates/protocol/presence",
     "crates/core/presence-agent",

@@ -19,6 +19,7 @@ const FILES: &[&str] = &[
     "people",
     "admin",
     "health",
+    "clauses",
     "clock",
     "replica",
     "raft",

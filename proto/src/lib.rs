@@ -3,11 +3,13 @@
 //! The clients and servers are in the crate `rpc`, so that the pure crates do not wait for tonic and its runtime.
 
 mod calendar_clock;
+mod clauses;
 mod health;
 mod operation;
 mod pbx_link;
 mod precondition;
 
+pub use clauses::{clauses_of, reason_of};
 pub use operation::{Operation, OperationInfo, OperationKind, Right, Unstamped};
 pub use precondition::{Precondition, UnmetCondition};
 

@@ -153,7 +153,9 @@ fn a_forbidden_target_is_refused_and_an_earlier_forward_to_it_has_no_effect() {
     );
     server.store("bob@lab.test", "call-rules", &forward("0033123456"));
 
-    assert!(matches!(server.reply.take(), Some(ApiReply::Denied(reason)) if reason.contains("0033123456")));
+    assert!(
+        matches!(server.reply.take(), Some(ApiReply::Denied(reason)) if reason.to_string().contains("0033123456"))
+    );
     let decided = server.ask(ApiRequest::Decide { called: key("anna"), caller: "+4930123".into() });
     assert_eq!(
         decided,

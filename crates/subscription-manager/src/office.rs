@@ -1,6 +1,6 @@
 //! The door between a manager and the office: what the office gives ([`Office`]), and all that it may use of the manager.
 
-pub use crate::groups::api_link::{ApiLink, MemberApi, OnceJoined, failure, refused};
+pub use crate::groups::api_link::{ApiLink, MemberApi, OnceJoined, failure};
 pub use crate::groups::catalogue_link::{new_id, refuse_lists};
 pub use crate::groups::office::{GroupJobs, KnownPbxs, Office};
 pub use crate::groups::ruled_domains::PbxRelation;

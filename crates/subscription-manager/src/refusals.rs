@@ -5,7 +5,7 @@ use rpc::RefusalCause;
 use tonic::{Code, Status};
 
 pub fn refusal(BadChange { kind, fault, remedy }: BadChange) -> Status {
-    let status = |code| Status::with_details(code, fault, remedy.into());
+    let status = |code| rpc::refused(code, fault, remedy);
     match kind {
         BadChangeKind::Invalid => status(Code::InvalidArgument),
         BadChangeKind::Forbidden => status(Code::PermissionDenied),

@@ -56,6 +56,7 @@ pub use merging::MergePlan;
 pub use person::{Continuity, Editor, SOURCE_NOTES, changed, differences, number, shown};
 use placement::PresentityKey;
 use proto::v1;
+use reasons::Reason;
 pub use records::search::{LIST_PREFIXES, PeopleQuery, is_list_name, list_address};
 pub use records::{
     Catalogue, CatalogueNews, CatalogueRefusal, Renumbering, RenumberingStage, RightsVersion, names,
@@ -76,8 +77,15 @@ pub const BY_SIP_PASSWORD: &str = "phone's password";
 #[error("{fault}: {remedy}")]
 pub struct BadChange {
     pub kind: BadChangeKind,
-    pub fault: String,
-    pub remedy: String,
+    pub fault: Reason,
+    pub remedy: Reason,
+}
+
+impl BadChange {
+    /// Returns the fault and the remedy in one sentence.
+    pub fn reason(self) -> Reason {
+        self.fault.because(self.remedy)
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -97,7 +105,7 @@ pub enum BadChangeKind {
 }
 
 impl BadChangeKind {
-    pub fn because(self, fault: impl Into<String>, remedy: impl Into<String>) -> BadChange {
+    pub fn because(self, fault: impl Into<Reason>, remedy: impl Into<Reason>) -> BadChange {
         BadChange { kind: self, fault: fault.into(), remedy: remedy.into() }
     }
 }

@@ -23,17 +23,15 @@ impl Tenancy {
     /// `how` is the name of the session.
     pub fn check_login(&self, address: &str, how: &str) -> Result<(), BadChange> {
         match self.required_login(address) {
-            RequiredLogin::Password if how == BY_SIP_PASSWORD => Err(Forbidden.because(
-                "your company does not accept the password of a phone here",
-                "use your password of these pages, or ask your administrator for an invitation",
-            )),
-            RequiredLogin::SingleSignOn if how != BY_SINGLE_SIGN_ON => {
-                Err(Forbidden.because("your company accepts no passwords here", "use single sign-on"))
+            RequiredLogin::Password if how == BY_SIP_PASSWORD => {
+                Err(Forbidden.because(reasons::login_no_phone_password(), reasons::login_use_password()))
             }
-            _ if how == BY_SIP_PASSWORD && self.may_have_successor(address) => Err(Forbidden.because(
-                "another person may have this extension, so its phone password is not accepted here",
-                "use your password of these pages, or ask an administrator or your provider to allow it",
-            )),
+            RequiredLogin::SingleSignOn if how != BY_SINGLE_SIGN_ON => {
+                Err(Forbidden.because(reasons::login_no_passwords(), reasons::login_use_single_sign_on()))
+            }
+            _ if how == BY_SIP_PASSWORD && self.may_have_successor(address) => {
+                Err(Forbidden.because(reasons::login_phone_password_closed(), reasons::login_ask_to_allow()))
+            }
             _ => Ok(()),
         }
     }
@@ -140,10 +138,9 @@ impl Tenancy {
             }
             domains.insert(domain);
             if domains.len() > MAX_MAIL_DOMAINS {
-                return Err(Invalid.because(
-                    "there are too many mail domains",
-                    format!("at most {MAX_MAIL_DOMAINS} are allowed"),
-                ));
+                return Err(
+                    Invalid.because("there are too many mail domains", reasons::at_most(&MAX_MAIL_DOMAINS))
+                );
             }
         }
         Ok(domains.into_iter().collect())

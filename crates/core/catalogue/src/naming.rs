@@ -80,8 +80,10 @@ impl Tenancy {
             ([one], _) => return Ok(PresentityKey::restored(&one.address)),
             ([], _) => {}
             (several, _) => {
-                return Err(BadChangeKind::Invalid
-                    .because(format!("{name:?} is ambiguous"), format!("write one of {}", listed(several))));
+                return Err(BadChangeKind::Invalid.because(
+                    reasons::ambiguous().about(&format_args!("{name:?}")),
+                    format!("write one of {}", listed(several)),
+                ));
             }
         }
         let is_similar = |word: &str| strsim::jaro_winkler(word, &wanted) >= SIMILAR;
@@ -95,7 +97,7 @@ impl Tenancy {
         match (&similar[..], &keys[..]) {
             ([], [only]) if !name.trim().contains(' ') => Ok(only.clone()),
             ([], _) => Err(BadChangeKind::Missing
-                .because(format!("no person has the name {name:?}"), "write the address with its domain")),
+                .because(format!("no person has the name {name:?}"), reasons::write_domain())),
             (similar, _) => Err(BadChangeKind::Missing.because(
                 format!("no person has the name {name:?}"),
                 format!("did you mean {}?", listed(similar)),

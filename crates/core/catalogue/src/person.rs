@@ -47,10 +47,9 @@ impl Editor<'_> {
         }
         match self.tenancy.tenant_of(domain) {
             Some(_) => Ok(key),
-            None => Err(Invalid.because(
-                format!("the domain {domain} is not served here"),
-                "correct it, or give it to a tenant first",
-            )),
+            None => {
+                Err(Invalid.because(reasons::not_served(&domain), "correct it, or give it to a tenant first"))
+            }
         }
     }
 
@@ -87,7 +86,7 @@ impl Editor<'_> {
             Some(owner) if owner.erasure > 0 => {
                 return Err(Conflict.because(
                     format!("the former holder of {address} is being erased"),
-                    "try again in a few seconds",
+                    reasons::login_in_seconds(),
                 ));
             }
             Some(person) => person,

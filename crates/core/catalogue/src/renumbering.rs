@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use placement::PresentityKey;
 use proto::v1::catalogue_change::Kind;
 use proto::v1::{AddressChange, AuditEntry, Person, Renumber};
+use reasons::Reason;
 
 use crate::BadChangeKind::{Conflict, Invalid, Missing};
 use crate::{BadChange, Editor, Tenancy, domain_of};
@@ -98,10 +99,8 @@ impl Editor<'_> {
                 plan.refused.extend(chain.into_iter().map(|change| (change.from, self.occupied(&change.to))));
             } else if chain.len() > MAX_CHANGES {
                 let refusal = Conflict.because(
-                    format!(
-                        "{} people pass their extensions round in a circle; the limit is {MAX_CHANGES}",
-                        chain.len()
-                    ),
+                    Reason::from(format!("{} people pass their extensions round in a circle", chain.len()))
+                        .and(reasons::limit(&MAX_CHANGES)),
                     "give one of them a free extension first",
                 );
                 plan.refused.extend(chain.into_iter().map(|change| (change.from, refusal.clone())));
@@ -171,7 +170,7 @@ impl Editor<'_> {
         self.check_role(&person)?;
         if self.tenancy.catalogue.is_closed(address) {
             return Err(Conflict
-                .because(format!("{address} is being erased or renumbered"), "try again in a few seconds"));
+                .because(format!("{address} is being erased or renumbered"), reasons::login_in_seconds()));
         }
         Ok(person)
     }

@@ -277,7 +277,7 @@ impl Tenancy {
             0..=MAX_LISTED => Ok(Kind::SetTenant(tenant)),
             count => Err(Invalid.because(
                 format!("the tenant has {count} domains, watchers and targets"),
-                format!("at most {MAX_LISTED} are allowed"),
+                reasons::at_most(&MAX_LISTED),
             )),
         }
     }

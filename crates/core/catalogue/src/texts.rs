@@ -82,10 +82,9 @@ pub fn text(what: &str, typed: &str) -> Result<String, BadChange> {
     }
     match text.chars().count() {
         0..=MAX_TEXT => Ok(text),
-        count => Err(Invalid.because(
-            format!("the {what} has {count} characters"),
-            format!("at most {MAX_TEXT} are allowed"),
-        )),
+        count => {
+            Err(Invalid.because(format!("the {what} has {count} characters"), reasons::at_most(&MAX_TEXT)))
+        }
     }
 }
 

@@ -5,16 +5,17 @@ use calendar::UserCalendar;
 use call_rules::CallRules;
 use presence::package;
 use presence::policy::{Rule, Ruleset};
+use reasons::Reason;
 use xcap::Usage;
 
 use crate::DocumentSubject;
 
-pub type Checked = Result<Bytes, String>;
+pub type Checked = Result<Bytes, Reason>;
 
 pub fn rules(document: Bytes, owner: &DocumentSubject<'_>) -> Checked {
     let rules = Ruleset::check(&document).map_err(|bad| bad.to_string())?;
     if !owner.key.is_domain() && rules.rules().iter().any(Rule::is_about_own_calls) {
-        return Err("own-calls has no effect in the rules of a user; add the rule to the domain".to_owned());
+        return Err("own-calls has no effect in the rules of a user; add the rule to the domain".into());
     }
     schema(document, Usage::PresRules, owner)
 }
@@ -34,7 +35,7 @@ pub fn permanent_status(document: Bytes, owner: &DocumentSubject<'_>) -> Checked
 
 /// Returns the full form, which managers of every release read alike.
 pub fn call_rules(document: Bytes, owner: &DocumentSubject<'_>) -> Checked {
-    let rules = CallRules::parse_for(&document, &owner.all_addresses()).map_err(|bad| bad.to_string())?;
+    let rules = CallRules::parse_for(&document, &owner.all_addresses()).map_err(|bad| bad.reason())?;
     Ok(rules.to_json().into())
 }
 

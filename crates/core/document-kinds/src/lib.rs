@@ -13,6 +13,7 @@ use placement::PresentityKey;
 use presence::format::{STORED_DOCUMENT_BYTES, resource_lists};
 use presence::policy::Ruleset;
 use presence::position::Position;
+use reasons::Reason;
 use xcap::Usage;
 
 pub use crate::renumbering::placeholder;
@@ -77,7 +78,7 @@ struct Row {
 }
 
 /// Returns the form to store, or why the document is refused.
-type Check = fn(Bytes, &DocumentSubject<'_>) -> Result<Bytes, String>;
+type Check = fn(Bytes, &DocumentSubject<'_>) -> Result<Bytes, Reason>;
 
 /// The presentity or domain that a document is about.
 #[derive(Clone, Copy, Debug)]
@@ -95,7 +96,16 @@ pub enum UnstorableDocument {
     #[error("the document has {size} bytes; the limit is {max}, so remove about {} % of its entries", 100 - max * 100 / size)]
     TooLarge { size: usize, max: usize },
     #[error("{0}")]
-    Invalid(String),
+    Invalid(Reason),
+}
+
+impl UnstorableDocument {
+    pub fn reason(self) -> Reason {
+        match self {
+            UnstorableDocument::Invalid(reason) => reason,
+            plain => plain.to_string().into(),
+        }
+    }
 }
 
 const SMALL: usize = STORED_DOCUMENT_BYTES;

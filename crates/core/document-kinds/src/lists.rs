@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use placement::PresentityKey;
 use presence::format::resource_lists::{self, MAX_ENTRIES, OwnList, ResourceEntry};
+use reasons::Reason;
 use xcap::XcapRefusal;
 
 use crate::DocumentSubject;
@@ -86,12 +87,12 @@ pub(crate) fn check_own(document: Bytes, owner: &DocumentSubject<'_>) -> Checked
     let domain = owner.key.domain();
     let check = |OwnList { address, entries }| {
         let address =
-            PresentityKey::read(&address).map_err(|bad| bad.in_domain(domain).to_string())?.to_string();
+            PresentityKey::read(&address).map_err(|bad| bad.in_domain(domain).reason())?.to_string();
         Ok(OwnList { entries: checked(&address, entries, domain, Form::of(&document))?, address })
     };
     let lists = resource_lists::parse_own(&document).map_err(|bad| bad.to_string())?;
     let lists = lists.into_iter().filter(|list| !list.address.is_empty()).map(check);
-    Ok(write_own(&lists.collect::<Result<Vec<_>, String>>()?, domain).into())
+    Ok(write_own(&lists.collect::<Result<Vec<_>, Reason>>()?, domain).into())
 }
 
 pub(crate) fn list_without(
@@ -119,21 +120,24 @@ fn checked(
     entries: Vec<ResourceEntry>,
     domain: &str,
     form: Form,
-) -> Result<Vec<ResourceEntry>, String> {
+) -> Result<Vec<ResourceEntry>, Reason> {
     match entries.len() {
         0..=MAX_ENTRIES => entries.into_iter().map(|entry| normalised(entry, domain, form)).collect(),
-        count => Err(format!("the list {address} has {count} entries; the limit is {MAX_ENTRIES}")),
+        count => {
+            Err(Reason::from(format!("the list {address} has {count} entries"))
+                .and(reasons::limit(&MAX_ENTRIES)))
+        }
     }
 }
 
 /// Keeps the spelling of a URI in XML. Clients write contacts without a scheme too.
-fn normalised(entry: ResourceEntry, domain: &str, form: Form) -> Result<ResourceEntry, String> {
+fn normalised(entry: ResourceEntry, domain: &str, form: Form) -> Result<ResourceEntry, Reason> {
     let scheme = entry.uri.split(':').next().unwrap_or_default();
     let has_scheme = ["sip", "sips", "pres", "tel"].iter().any(|known| known.eq_ignore_ascii_case(scheme));
     if form == Form::Xml && has_scheme && PresentityKey::of_uri_in(&entry.uri, domain).is_some() {
         return Ok(entry);
     }
-    let key = PresentityKey::read(&entry.uri).map_err(|bad| bad.in_domain(domain).to_string())?;
+    let key = PresentityKey::read(&entry.uri).map_err(|bad| bad.in_domain(domain).reason())?;
     Ok(ResourceEntry { uri: key.uri(), ..entry })
 }
 

@@ -22,6 +22,7 @@ use presence::status::{AltContact, Status};
 use presence::time::Timestamp;
 use proto::Precondition;
 use proto::v1;
+use reasons::Reason;
 use sip::control::VouchFlaw;
 
 pub use self::person_edit::{PersonEdit, check_condition};
@@ -431,8 +432,8 @@ pub enum ApiReply {
     Challenge(Vec<String>),
     /// Billing refused the credentials.
     WrongCredentials,
-    /// The account may not do this. The text is the reason, if there is one.
-    Denied(String),
+    /// The account may not do this. The reason may be empty.
+    Denied(Reason),
     /// The source has tried too many wrong passwords for the account.
     TooManyAttempts,
     /// The present user of an address.
@@ -463,21 +464,29 @@ pub enum ApiReply {
 
 /// Why a request cannot be served at present.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.reason())]
 pub enum Cause {
-    #[error("this manager is starting or stopping")]
     NotServing,
-    #[error("this manager does not reach a majority of the managers that hold this data")]
     NoMajority,
-    #[error("the managers that hold this data have no leader, so a majority of them may be down")]
     NoLeader,
-    #[error("this manager has too many waiting requests (`limits.pending`)")]
     Overloaded,
-    #[error("billing does not answer")]
     Billing,
-    #[error("the state of this presentity is being moved to its present name")]
     Moving,
-    #[error("the holder of an address in the request is being erased or renumbered")]
     Erasure,
+}
+
+impl Cause {
+    pub fn reason(&self) -> Reason {
+        match self {
+            Cause::NotServing => reasons::restarting(),
+            Cause::NoMajority => reasons::no_majority(),
+            Cause::NoLeader => reasons::leaderless(),
+            Cause::Overloaded => reasons::overloaded(),
+            Cause::Billing => reasons::billing(),
+            Cause::Moving => "the state of this presentity is being moved to its present name".into(),
+            Cause::Erasure => reasons::renumbered(),
+        }
+    }
 }
 
 /// The user who has an address.

@@ -8,6 +8,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use http_api::json::{self, ErrorCode, RefusalReason};
 use http_api::names::{ERROR_CODE, REQUEST_ID};
+use reasons::{ClauseCode, Reason};
 use rpc::RefusalCause;
 use sip::TooOften;
 use tonic::metadata::MetadataMap;
@@ -29,8 +30,8 @@ pub struct ApiError {
     /// Boxed, because every result of the API has room for this error.
     cause: Option<Box<RefusalReason>>,
     request_id: RequestId,
-    error: String,
-    hint: String,
+    error: Reason,
+    hint: Reason,
     invitation: Invitation,
 }
 
@@ -52,7 +53,7 @@ enum Invitation {
 }
 
 impl ApiError {
-    pub fn new(status: StatusCode, error: impl Into<String>, hint: impl Into<String>) -> ApiError {
+    pub fn new(status: StatusCode, error: impl Into<Reason>, hint: impl Into<Reason>) -> ApiError {
         ApiError {
             status,
             code: ErrorCode::of_status(status.as_u16()),
@@ -74,11 +75,11 @@ impl ApiError {
         ApiError { cause: Some(Box::new(cause)), ..self }
     }
 
-    pub fn bad_request(error: impl Into<String>, hint: impl Into<String>) -> ApiError {
+    pub fn bad_request(error: impl Into<Reason>, hint: impl Into<Reason>) -> ApiError {
         ApiError::new(StatusCode::BAD_REQUEST, error, hint)
     }
 
-    pub fn unauthorized(error: &str) -> ApiError {
+    pub fn unauthorized(error: impl Into<Reason>) -> ApiError {
         let hint = "send the header `Authorization: Bearer TOKEN` with one of `http.token` and `http.tokens`, or a stored token; \
             `vedette up` prints the token that it creates, and keeps it in the file `token` of its data folder";
         ApiError::new(StatusCode::UNAUTHORIZED, error, hint).inviting(Invitation::Authenticate)
@@ -90,16 +91,15 @@ impl ApiError {
         ApiError::forbidden("this needs a token, and this server has none", hint)
     }
 
-    pub fn forbidden(error: &str, hint: &str) -> ApiError {
+    pub fn forbidden(error: impl Into<Reason>, hint: impl Into<Reason>) -> ApiError {
         ApiError::new(StatusCode::FORBIDDEN, error, hint)
     }
 
-    pub fn too_large(what: &str, bytes: usize, limit: usize) -> ApiError {
-        let hint = format!("at most {limit} bytes are allowed");
-        ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, format!("{what} has {bytes} bytes"), hint)
+    pub fn too_large(error: Reason, limit: usize) -> ApiError {
+        ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, error, reasons::at_most_bytes(&limit))
     }
 
-    pub fn busy(error: &str, hint: &str) -> ApiError {
+    pub fn busy(error: impl Into<Reason>, hint: impl Into<Reason>) -> ApiError {
         ApiError::new(StatusCode::SERVICE_UNAVAILABLE, error, hint).inviting(Invitation::ComeBack(ELECTION))
     }
 
@@ -114,15 +114,27 @@ impl ApiError {
     }
 
     /// Returns the reason without the remedy.
-    pub fn reason(&self) -> &str {
+    pub fn reason(&self) -> &Reason {
         &self.error
+    }
+
+    pub fn reason_and_remedy(&self) -> Reason {
+        self.error.clone().because(self.hint.clone())
+    }
+
+    pub fn has_cause(&self, cause: &RefusalReason) -> bool {
+        self.cause.as_deref() == Some(cause)
     }
 
     /// Returns the JSON body.
     pub fn refusal(&self) -> json::Refusal {
+        let has_code = !self.error.is_plain() || !self.hint.is_plain();
+        let clauses =
+            || Box::new(json::RefusalClauses { error: self.error.clone(), hint: self.hint.clone() });
         json::Refusal {
-            error: self.error.clone(),
-            hint: self.hint.clone(),
+            error: self.error.to_string(),
+            hint: self.hint.to_string(),
+            clauses: has_code.then(clauses),
             code: self.code.clone(),
             request_id: self.request_id.to_string(),
             reason: self.cause.clone(),
@@ -145,7 +157,7 @@ impl ApiError {
     /// Returns the headers without the body, for responses with another body.
     pub fn with_body(self, body: impl IntoResponse) -> Response {
         let mut response = (self.status, self.labels(), body).into_response();
-        response.extensions_mut().insert(Why(self.error));
+        response.extensions_mut().insert(Why(self.error.to_string()));
         let headers = response.headers_mut();
         match self.invitation {
             Invitation::None => None,
@@ -160,47 +172,46 @@ impl ApiError {
 impl From<TooOften> for ApiError {
     fn from(TooOften { retry_after: seconds }: TooOften) -> ApiError {
         let hint = format!("slow down; retry in {seconds} s");
-        ApiError::new(StatusCode::TOO_MANY_REQUESTS, "there are more requests than `http.rate` allows", hint)
+        ApiError::new(StatusCode::TOO_MANY_REQUESTS, reasons::request_rate(), hint)
             .inviting(Invitation::ComeBack(seconds))
     }
 }
 
 impl From<Status> for ApiError {
     fn from(status: Status) -> ApiError {
-        let error = match status.message() {
-            "" => status.code().description().to_owned(),
-            message => message.to_owned(),
-        };
-        let remedy = std::str::from_utf8(status.details()).unwrap_or_default();
+        let (mut error, remedy) = rpc::error_and_hint(&status);
+        if error.is_empty() {
+            error = status.code().description().into();
+        }
         let mapped = match status.code() {
-            Code::InvalidArgument => ApiError::bad_request(error, "correct the request and send it again"),
-            Code::NotFound => ApiError::new(StatusCode::NOT_FOUND, error, "check the URI and its domain"),
+            Code::InvalidArgument => ApiError::bad_request(error, reasons::send_again()),
+            Code::NotFound => ApiError::new(StatusCode::NOT_FOUND, error, reasons::check_address()),
             Code::PermissionDenied | Code::Unauthenticated => {
-                ApiError::forbidden(&error, "ask an administrator of the tenant, or an operator")
+                ApiError::forbidden(error, reasons::ask_administrator())
             }
             Code::FailedPrecondition if RefusalCause::Level.is_cause_of(&status) => {
-                let hint = "finish the upgrade with `vedette ctl upgrade finish`";
+                let hint = reasons::upgrade();
                 ApiError::new(StatusCode::CONFLICT, error, hint).with_code(ErrorCode::UpgradeUnfinished)
             }
             Code::FailedPrecondition if RefusalCause::Condition.is_cause_of(&status) => {
-                ApiError::new(StatusCode::PRECONDITION_FAILED, error, remedy)
+                ApiError::new(StatusCode::PRECONDITION_FAILED, error, remedy.clone())
             }
             Code::FailedPrecondition | Code::AlreadyExists => {
-                let hint = "remove what is no longer needed, then send it again";
+                let hint = reasons::remove_unneeded();
                 ApiError::new(StatusCode::CONFLICT, error, hint)
             }
             Code::Unavailable => {
                 // The manager's advice is for its own gRPC clients.
-                let error = error.trim_end_matches("; retry in a few seconds");
+                let error = error.without_last(ClauseCode::retry_soon);
                 ApiError::busy(error, "ask again shortly; `GET /v1/status` shows which managers answer")
             }
             Code::ResourceExhausted if RefusalCause::Attempts.is_cause_of(&status) => {
-                let hint = format!("check the password; retry in {NEXT_ATTEMPT} s");
+                let hint = reasons::check_password(&NEXT_ATTEMPT);
                 ApiError::new(StatusCode::TOO_MANY_REQUESTS, error, hint)
                     .inviting(Invitation::ComeBack(NEXT_ATTEMPT))
             }
             Code::ResourceExhausted => {
-                let hint = "slow down, or close what is no longer needed";
+                let hint = reasons::slow_down();
                 let seconds = status
                     .metadata()
                     .get("vedette-retry-after")
@@ -223,7 +234,7 @@ impl From<Status> for ApiError {
             mapped
         };
         // A manager that knows the remedy sends it as details.
-        if remedy.is_empty() { mapped } else { ApiError { hint: remedy.to_owned(), ..mapped } }
+        if remedy.is_empty() { mapped } else { ApiError { hint: remedy, ..mapped } }
     }
 }
 
@@ -241,7 +252,9 @@ impl From<ApiError> for Status {
             StatusCode::GATEWAY_TIMEOUT => Code::DeadlineExceeded,
             _ => Code::Internal,
         };
-        Status::with_metadata(code, error.to_string(), MetadataMap::from_headers(error.labels()))
+        let status =
+            Status::with_metadata(code, error.to_string(), MetadataMap::from_headers(error.labels()));
+        rpc::with_clauses(status, &error.error, &error.hint)
     }
 }
 
@@ -293,6 +306,50 @@ mod tests {
             (ErrorCode::Forbidden, Some(RefusalReason::TenantSuspended.into()))
         );
         assert_eq!((full.code, full.reason), (ErrorCode::Conflict, Some(RefusalReason::PeopleLimit.into())));
+    }
+
+    #[test]
+    fn the_clauses_of_a_manager_reach_both_doors_beside_the_english_sentence() {
+        let of_manager = rpc::refused(Code::NotFound, reasons::not_served(&"a.test"), "ask for another");
+        assert_eq!(
+            (of_manager.message(), of_manager.details()),
+            ("the domain a.test is not served here", &b"ask for another"[..])
+        );
+        let error = ApiError::from(of_manager);
+
+        let body = serde_json::json!(error.refusal());
+        let status = Status::from(error);
+
+        assert_eq!(
+            (&body["error"], &body["hint"]),
+            (&"the domain a.test is not served here".into(), &"ask for another".into())
+        );
+        assert_eq!(body["clauses"]["error"][0]["code"], "not_served");
+        assert_eq!(body["clauses"]["error"][0]["arguments"]["domain"], "a.test");
+        assert!(status.metadata().get_bin("vedette-clauses-bin").is_some());
+    }
+
+    #[test]
+    fn a_status_without_readable_clauses_keeps_its_sentence() {
+        let of_0_5_0 = Status::not_found("the domain a.test is not served here");
+        let mut damaged = of_0_5_0.clone();
+        damaged
+            .metadata_mut()
+            .insert_bin("vedette-clauses-bin", tonic::metadata::MetadataValue::from_bytes(&[0xff; 9]));
+        let too_long = rpc::invalid(reasons::not_served(&"a".repeat(3_000)));
+
+        for status in [of_0_5_0, damaged, too_long] {
+            let sentence = Reason::from(status.message());
+
+            assert_eq!(ApiError::from(status).reason(), &sentence);
+        }
+    }
+
+    #[test]
+    fn a_managers_advice_to_retry_is_replaced_by_that_of_the_api() {
+        let status = rpc::status(Code::Unavailable, reasons::restarting().and(reasons::retry_soon()));
+
+        assert_eq!(ApiError::from(status).reason(), &reasons::restarting());
     }
 
     #[test]

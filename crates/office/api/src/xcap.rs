@@ -111,7 +111,11 @@ async fn identify(
         // Wrong credentials get a new challenge (RFC 9110 section 15.5.2), so that the client asks its user for the password.
         Err(error) if error.status() == StatusCode::FORBIDDEN => {
             let domain = format!("@{}", subject.domain());
-            service.gate.report_failure(&guest.clone().through(Door::Xcap), &domain, error.reason());
+            service.gate.report_failure(
+                &guest.clone().through(Door::Xcap),
+                &domain,
+                &error.reason().to_string(),
+            );
             log_in("").await?
         }
         found => found?,

@@ -29,7 +29,7 @@ impl IssuerHealth {
         }
         match refusal {
             None => health.succeeded(now, []),
-            Some(LoginRefusal::Provider(reason)) => health.failed(now, reason),
+            Some(LoginRefusal::Provider(reason)) => health.failed(now, reason.to_string()),
             Some(_) => {}
         }
         health.clone()

@@ -11,6 +11,8 @@
 //! | `health` | whether the provider of each tenant works |
 //! | `failures` | the summaries of failed log-ins for the audit log |
 
+use reasons::Reason;
+
 mod accounts;
 mod failures;
 mod health;
@@ -29,71 +31,74 @@ pub use workers::Workers;
 
 /// Why a log-in or a new password is refused. People read these texts on the pages.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
+#[error("{}", self.reason())]
 pub enum LoginRefusal {
-    #[error("the account or the password is wrong")]
     WrongPassword,
-    #[error("{0}")]
-    WeakPassword(String),
-    #[error(
-        "the invitation was used, was replaced by a newer one, is older than 7 days, or has ended with the rights of its maker"
-    )]
+    WeakPassword(Reason),
     InvitationGone,
-    #[error("you are blocked, or your address has no account for phones")]
     Blocked,
-    #[error("too many log-ins are being checked")]
     Overloaded,
-    #[error("single sign-on is not set up for this name")]
     NoIssuer,
-    #[error("this mail address does not identify your company")]
     TenantAmbiguous,
-    #[error("the answer of the provider belongs to no log-in that this browser began in the last 10 minutes")]
     StateUnmatched,
     /// The provider cannot be reached, or its answer fails a check.
-    #[error("single sign-on failed: {0}")]
-    Provider(String),
+    Provider(Reason),
     /// What the browser has brought back is wrong. Any visitor can cause this, so it is no fault of the provider.
-    #[error("single sign-on failed: {0}")]
-    AnswerInvalid(String),
-    #[error("the provider knows you, but names no verified mail address")]
+    AnswerInvalid(Reason),
     MailUnverified,
-    #[error(
-        "the provider knows you as {0}, but no person of the directory has this mail address, or several have it"
-    )]
     MailUnmatched(String),
-    #[error("the person with the mail address {0} logs in with another account of the provider")]
     PersonBound(String),
-    #[error("an import has left open which person has the mail address {0}")]
     MailDisputed(String),
-    #[error("this account of the provider belongs to another person")]
     IdentityTaken,
 }
 
 impl LoginRefusal {
-    pub fn remedy(&self) -> &'static str {
+    pub fn reason(&self) -> Reason {
         match self {
-            Self::WrongPassword => "check both",
-            Self::WeakPassword(_) => "choose another one, such as a few words",
-            Self::InvitationGone => "log in, or ask your administrator for a new invitation",
-            Self::Blocked => "ask your administrator",
-            Self::Overloaded => "try again in a few seconds",
-            Self::NoIssuer | Self::TenantAmbiguous => {
-                "write your address or the name of your company, or log in with a password"
+            LoginRefusal::WrongPassword => reasons::login_wrong(),
+            LoginRefusal::WeakPassword(value) => value.clone(),
+            LoginRefusal::InvitationGone => reasons::login_invitation_gone(),
+            LoginRefusal::Blocked => reasons::login_blocked(),
+            LoginRefusal::Overloaded => reasons::login_overloaded(),
+            LoginRefusal::NoIssuer => reasons::login_no_issuer(),
+            LoginRefusal::TenantAmbiguous => reasons::login_ambiguous(),
+            LoginRefusal::StateUnmatched => reasons::login_unmatched(),
+            LoginRefusal::Provider(value) | LoginRefusal::AnswerInvalid(value) => {
+                reasons::login_provider().because(value.clone())
             }
-            Self::StateUnmatched => "begin the log-in again",
+            LoginRefusal::MailUnverified => reasons::login_unverified(),
+            LoginRefusal::MailUnmatched(value) => reasons::login_mail_unknown(&value),
+            LoginRefusal::PersonBound(value) => reasons::login_person_bound(&value),
+            LoginRefusal::MailDisputed(value) => {
+                format!("an import has left open which person has the mail address {value}").into()
+            }
+            LoginRefusal::IdentityTaken => reasons::login_identity_taken(),
+        }
+    }
+
+    pub fn remedy(&self) -> Reason {
+        match self {
+            Self::WrongPassword => reasons::login_check_both(),
+            Self::WeakPassword(_) => reasons::login_choose_another(),
+            Self::InvitationGone => reasons::login_new_invitation(),
+            Self::Blocked => reasons::login_ask(),
+            Self::Overloaded => reasons::login_in_seconds(),
+            Self::NoIssuer | Self::TenantAmbiguous => reasons::login_name_company(),
+            Self::StateUnmatched => reasons::login_begin_again(),
             Self::Provider(_) | Self::AnswerInvalid(_) => {
-                "try again; if that fails too, show this text to your administrator"
+                reasons::login_try_again().and(reasons::login_show_text())
             }
             Self::MailUnverified | Self::MailUnmatched(_) | Self::PersonBound(_) | Self::MailDisputed(_) => {
-                "ask your administrator for an invitation"
+                reasons::login_ask_invitation()
             }
-            Self::IdentityTaken => "log in there with another account, or ask your administrator",
+            Self::IdentityTaken => reasons::login_other_account(),
         }
     }
 }
 
 /// Returns the refusal for a fault of the provider. The text may quote the provider, so it is shortened.
 fn provider_fault(text: impl AsRef<str>) -> LoginRefusal {
-    LoginRefusal::Provider(one_line(text))
+    LoginRefusal::Provider(one_line(text).into())
 }
 
 fn one_line(text: impl AsRef<str>) -> String {

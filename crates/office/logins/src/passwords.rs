@@ -18,11 +18,11 @@ pub fn check_new_password(password: &str, person: &Person) -> Result<(), LoginRe
     let length = password.chars().count();
     let is_name = |name: &&String| name.to_lowercase() == password.to_lowercase();
     let fault = if !(MIN_LENGTH..=MAX_LENGTH).contains(&length) {
-        format!("the new password has {length} characters; it needs {MIN_LENGTH} to {MAX_LENGTH}")
+        reasons::login_length(&length).and(reasons::login_needed_length(&MIN_LENGTH, &MAX_LENGTH))
     } else if password.chars().collect::<BTreeSet<_>>().len() < MIN_DIFFERENT {
-        format!("the new password has fewer than {MIN_DIFFERENT} different characters")
+        reasons::login_monotonous(&MIN_DIFFERENT)
     } else if [&person.address, &person.email, &person.name].iter().any(is_name) {
-        "the new password is your name or your address".to_owned()
+        reasons::login_is_name()
     } else {
         return Ok(());
     };

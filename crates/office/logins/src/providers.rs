@@ -156,7 +156,7 @@ impl Providers {
         let names_issuer =
             discovery.authorization_response_iss_parameter_supported || !answer.issuer.is_empty();
         if names_issuer && answer.issuer != discovery.issuer {
-            return Err(LoginRefusal::AnswerInvalid("the answer is from another issuer".to_owned()));
+            return Err(LoginRefusal::AnswerInvalid("the answer is from another issuer".into()));
         }
         let (tokens, keys) = tokio::try_join!(
             exchange(http, discovery.client(issuer, &state.redirect_uri)?, state, &answer.code),
@@ -245,7 +245,7 @@ impl Discovery {
         let redirect =
             RedirectUrl::new(redirect_uri.to_owned()).ok().filter(|_| redirect_uri.len() <= MAX_URL);
         let redirect = redirect
-            .ok_or_else(|| LoginRefusal::AnswerInvalid("the address of these pages is no URL".to_owned()))?;
+            .ok_or_else(|| LoginRefusal::AnswerInvalid("the address of these pages is no URL".into()))?;
         let supports =
             |method: &str| self.token_endpoint_auth_methods_supported.iter().any(|own| own == method);
         let is_in_body = supports("client_secret_post") && !supports("client_secret_basic");
@@ -280,7 +280,7 @@ async fn exchange(
     let request = request.set_pkce_verifier(PkceCodeVerifier::new(state.verifier.clone()));
     request.request_async(&send).await.map_err(|error| match error {
         RequestTokenError::ServerResponse(refusal) => {
-            let text = one_line(format!("the provider refuses the code or the client: {refusal}"));
+            let text = one_line(format!("the provider refuses the code or the client: {refusal}")).into();
             match refusal.error() {
                 BasicErrorResponseType::InvalidGrant | BasicErrorResponseType::InvalidRequest => {
                     LoginRefusal::AnswerInvalid(text)

@@ -215,8 +215,8 @@ async fn set_statuses(pages: Shared, visitor: Visitor, query: Fields, body: Byte
     let chosen = fields.all("who").map(|name| pages.service.addresses.user_for(caller, name));
     let chosen = distinct(chosen.collect::<Result<_, _>>()?);
     if chosen.is_empty() || chosen.len() > MAX_CHANGES {
-        let error = format!("{} people are chosen", chosen.len());
-        return Err(ApiError::bad_request(error, format!("mark 1 to {MAX_CHANGES} people")).into());
+        let error = reasons::colleague_chosen(&chosen.len());
+        return Err(ApiError::bad_request(error, reasons::colleague_mark(&MAX_CHANGES)).into());
     }
     let change = StatusChange::parse(&fields)?;
     // Every write is settled before the answer, also if another write fails.
@@ -341,7 +341,9 @@ impl Found {
             }
             pages.service.people.find(caller, of_favourites).await
         })?;
-        let v1::FoundPeople { people, count, departments, warning, .. } = found;
+        let v1::FoundPeople { people, count, departments, warning, warning_clauses, .. } = found;
+        let warning = proto::reason_of(&warning, warning_clauses);
+        let warning = if warning.is_empty() { String::new() } else { crate::visitor::sentence(&warning) };
         Ok(Found {
             favourites: present(favourites.people),
             people: present(people),

@@ -45,7 +45,7 @@ async fn choose(https: Option<Extension<Https>>, headers: HeaderMap, body: Bytes
     }
     let fields = Fields::parse(&body);
     let Some(chosen) = Language::current().offered().find(fields.get("language")) else {
-        return Err(ApiError::bad_request("this language is not offered", "load the page again").into());
+        return Err(ApiError::bad_request(reasons::language(), reasons::reload()).into());
     };
     let cookie = set_cookie(COOKIE, chosen.tag(), COOKIE_LIFETIME, https.is_some());
     Ok(([(header::SET_COOKIE, cookie)], see_other(&return_path(fields.get("back")))).into_response())

@@ -186,7 +186,7 @@ static SCRIPT: LazyLock<Asset> = LazyLock::new(|| {
 static ICON: LazyLock<Asset> = LazyLock::new(|| Asset::new("svg", "image/svg+xml", include_str!("icon.svg")));
 /// The pattern for a further language.
 static TEXTS: LazyLock<Asset> =
-    LazyLock::new(|| Asset::new("en.ftl", "text/plain; charset=utf-8", include_str!("language/en.ftl")));
+    LazyLock::new(|| Asset::new("en.ftl", "text/plain; charset=utf-8", language::english_source()));
 
 async fn asset(Path(file): Path<String>) -> Response {
     let brand = Brand::current();

@@ -16,7 +16,7 @@ use api::clients::tokens::{self, TOKEN_PREFIX, TokenId};
 use api::error::ApiError;
 use api::features::credentials::among;
 use api::gate::of_domain;
-use api::managers::NO_ANSWER;
+
 use api::server::routing::{get, post};
 use askama::Template;
 use axum::Router;
@@ -93,7 +93,7 @@ async fn log_in(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
     if token.is_empty() && error.status() == StatusCode::FORBIDDEN {
         let address = pages.service.addresses.user_for(&visitor.caller, account);
         let account = address.as_ref().map_or(account, |address| address.as_str());
-        pages.service.gate.report_failure(&visitor.caller, account, error.reason());
+        pages.service.gate.report_failure(&visitor.caller, account, &error.reason().to_string());
     }
     let problem = match error.status().as_u16() {
         401 if token.starts_with(TOKEN_PREFIX) => t("login-token-ended").into(),
@@ -259,8 +259,8 @@ fn session_form(pages: &Pages, visitor: &Visitor, body: &[u8]) -> Result<Fields,
 fn problem(error: &ApiError) -> String {
     match error.status() {
         StatusCode::TOO_MANY_REQUESTS => explained(error).1,
-        status if status.is_server_error() || error.reason().starts_with(NO_ANSWER) => explained(error).1,
-        _ => sentence(&error.to_string()),
+        status if status.is_server_error() => explained(error).1,
+        _ => sentence(&error.reason_and_remedy()),
     }
 }
 
@@ -268,7 +268,7 @@ fn problem(error: &ApiError) -> String {
 fn new_password(fields: &Fields) -> Result<String, ApiError> {
     match fields.get("password") == fields.get("again") {
         true => Ok(fields.get("password").to_owned()),
-        false => Err(ApiError::bad_request("the two new passwords differ", "write the same password twice")),
+        false => Err(ApiError::bad_request(reasons::login_differ(), reasons::login_twice())),
     }
 }
 

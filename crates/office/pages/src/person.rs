@@ -27,6 +27,7 @@ use placement::PresentityKey;
 use presence::policy::Handling;
 use presence::status::Status;
 use proto::v1;
+use reasons::Reason;
 
 use self::forwarding::{BadField, CallFields};
 use self::names::ColleagueNames;
@@ -151,7 +152,7 @@ pub async fn export(pages: Shared, visitor: Visitor) -> Answer {
     let caller = visitor.logged_in()?;
     let me = caller
         .own_address()
-        .ok_or_else(|| ApiError::forbidden("a token has no data of its own", "log in as a person"))?;
+        .ok_or_else(|| ApiError::forbidden(reasons::token_data(), reasons::as_person()))?;
     Ok(export_person(&pages.service, caller, me).await?)
 }
 
@@ -206,7 +207,7 @@ async fn page(
     calendar.restore(&refused);
     let Refused { typed, problem, .. } = refused;
     let warning =
-        if done == "forwards" { forwarding::warning(service, caller, who).await? } else { String::new() };
+        if done == "forwards" { forwarding::warning(service, caller, who).await? } else { Reason::default() };
     let problem = if warning.is_empty() { problem } else { sentence(&warning) };
     let doubts =
         if done == "forwards" { calls.names.doubts(service, calls.targets()).await } else { Vec::new() };
@@ -268,7 +269,7 @@ async fn page(
         who: who.to_string(),
         is_own,
         next_call: next_call.sentence(&calls.names),
-        ignored: ignored.as_deref().map(sentence).unwrap_or_default(),
+        ignored: ignored.as_ref().map(sentence).unwrap_or_default(),
         suggestions: calls.names.suggestions(&calls.limits),
         status: preselected.map_or("", Status::name),
         chosen_at: chosen.map(|source| source.position.clone()).unwrap_or_default(),
@@ -342,10 +343,7 @@ pub async fn set_status(pages: Shared, visitor: Visitor, body: Bytes) -> Answer 
         if let Some(was) = fields.all("was").next().filter(|_| fields.get("click").is_empty()) {
             let sources = pages.service.statuses.sources(caller, &who).await?.sources;
             if chosen(&sources).map_or("", |source| &source.position) != was {
-                return Err(ApiError::bad_request(
-                    "the status has changed since the page was opened",
-                    "check it, and save again",
-                ));
+                return Err(ApiError::bad_request(reasons::status_changed(), reasons::save_again()));
             }
         }
         change.apply(&pages, caller, &who).await.map(|()| change.status)
@@ -392,7 +390,7 @@ pub async fn set_watcher(pages: Shared, visitor: Visitor, body: Bytes) -> Answer
     let who = user_of_form(&pages, caller, &fields)?;
     let watcher = pages.service.addresses.user_for(caller, fields.get("watcher"))?;
     let approval = Approval::parse(fields.get("do"))
-        .ok_or_else(|| ApiError::bad_request("nothing is chosen", "use the buttons of the page"))?;
+        .ok_or_else(|| ApiError::bad_request(reasons::nothing_chosen(), reasons::use_buttons()))?;
     approval::set(&pages.service, caller, &who, &watcher, approval).await?;
     Ok(see_other(&back(caller, &who, "watchers")))
 }

@@ -9,7 +9,8 @@ use api::clients::caller::Caller;
 use api::clients::rights::Rights;
 use api::clients::throttle::RequestKind;
 use api::error::ApiError;
-use api::managers::NO_ANSWER;
+use reasons::{ClauseCode, Reason};
+
 use api::managers::readers::SessionCheck;
 use api::server::base_path::{BasePath, BaseUrl};
 use api::server::proxies::Https;
@@ -279,7 +280,7 @@ impl FromRequestParts<Arc<Pages>> for Visitor {
     type Rejection = Refusal;
 
     async fn from_request_parts(parts: &mut Parts, _: &Arc<Pages>) -> Result<Visitor, Refusal> {
-        let missing = || Refusal::Api(ApiError::busy("the session is unknown", "load the page again"));
+        let missing = || Refusal::Api(ApiError::busy(reasons::session_unknown(), reasons::reload()));
         parts.extensions.get::<Visitor>().cloned().ok_or_else(missing)
     }
 }
@@ -371,11 +372,11 @@ pub fn refusal_page(title: impl Into<String>, text: impl Into<String>) -> Html<S
 /// Returns a title and a text for people. The errors of the API name HTTP headers and settings.
 pub fn explained(error: &ApiError) -> (String, String) {
     let (title, text) = match error.status() {
-        StatusCode::TOO_MANY_REQUESTS if !error.reason().contains("`http.rate`") => {
-            (t("error-rate"), sentence(&error.to_string()))
+        StatusCode::TOO_MANY_REQUESTS if !error.reason().has(ClauseCode::request_rate) => {
+            (t("error-rate"), sentence(&error.reason_and_remedy()))
         }
         StatusCode::TOO_MANY_REQUESTS => (t("error-rate"), t("error-rate-text").into()),
-        StatusCode::SERVICE_UNAVAILABLE if !error.reason().starts_with(NO_ANSWER) => {
+        StatusCode::SERVICE_UNAVAILABLE if !error.reason().has(ClauseCode::no_manager) => {
             (t("error-outage"), sentence(error.reason()))
         }
         StatusCode::SERVICE_UNAVAILABLE | StatusCode::BAD_GATEWAY => {
@@ -383,26 +384,26 @@ pub fn explained(error: &ApiError) -> (String, String) {
         }
         StatusCode::GATEWAY_TIMEOUT => (t("error-timeout"), t("error-timeout-text").into()),
         StatusCode::UNAUTHORIZED => (t("error-login"), t("error-login-text").into()),
-        StatusCode::FORBIDDEN if error.reason().ends_with("is suspended") => {
-            (t("error-outage"), sentence(&error.to_string()))
+        StatusCode::FORBIDDEN if error.has_cause(&http_api::json::RefusalReason::TenantSuspended) => {
+            (t("error-outage"), sentence(&error.reason_and_remedy()))
         }
         StatusCode::FORBIDDEN => (
             t("error-forbidden"),
             capitalised(&translated(error.reason()).replacen("this token ", "this log-in ", 1)),
         ),
-        StatusCode::NOT_FOUND => (t("error-not-found"), sentence(&error.to_string())),
-        _ => (t("error-other"), sentence(&error.to_string())),
+        StatusCode::NOT_FOUND => (t("error-not-found"), sentence(&error.reason_and_remedy())),
+        _ => (t("error-other"), sentence(&error.reason_and_remedy())),
     };
     (title.into(), text)
 }
 
 /// Returns a refusal or a warning as a sentence in the language of the request.
-pub fn sentence(text: &str) -> String {
-    capitalised(&translated(text))
+pub fn sentence(reason: &Reason) -> String {
+    capitalised(&translated(reason))
 }
 
 /// Begins a text with a capital letter and ends it with a full stop.
-fn capitalised(text: &str) -> String {
+pub fn capitalised(text: &str) -> String {
     let mut letters = text.chars();
     let is_address = text.split(' ').next().is_some_and(|word| word.contains(['@', '.']));
     let first = letters
@@ -420,7 +421,7 @@ pub fn rendered(page: &impl Template) -> Html<String> {
 
 /// Refuses a stream. A browser would follow a redirect to the log-in, whose cookie replaces the sign that a session has ended.
 pub fn no_log_in() -> ApiError {
-    ApiError::unauthorized("the stream needs a log-in")
+    ApiError::unauthorized(reasons::stream_login())
 }
 
 /// Redirects after a form, so that reloading the page does not send it again.

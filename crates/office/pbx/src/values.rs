@@ -3,6 +3,7 @@
 use connectors::ConnectorSecret;
 use connectors::guard::{Forbidden, Guard};
 use proxy::upstream::locate::Destination;
+use reasons::Reason;
 use sip::digest::ClientAccount;
 
 #[derive(Clone, Copy, Debug)]
@@ -36,14 +37,24 @@ impl Default for PbxLimits {
 
 /// Why settings are refused. Contains no password.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
+#[error("{}", self.reason())]
 pub enum BadPbx {
     /// The field, the reason and the remedy.
-    #[error("{0}")]
     Invalid(String),
-    #[error("`{0}`: the address {1} is not public")]
     Private(&'static str, std::net::IpAddr),
-    #[error("`{0}` is only for a PBX that the operator enters")]
     ForOperators(&'static str),
+}
+
+impl BadPbx {
+    pub fn reason(&self) -> Reason {
+        match self {
+            BadPbx::Invalid(text) => text.as_str().into(),
+            BadPbx::Private(field, address) => {
+                format!("`{field}`: the address {address} is not public").into()
+            }
+            BadPbx::ForOperators(field) => reasons::operator_field(field),
+        }
+    }
 }
 
 /// Checks the host as it is entered. The resolver checks the addresses behind a name.

@@ -26,7 +26,7 @@ use proto::v1::{AbsentPerson, ImportRow, Person, PlannedRow, Renumber, RowDecisi
 /// The lines that the warnings of one kind name.
 const MAX_WARNINGS: usize = 10;
 /// The verb in the warning about a waiting row.
-const WAITS: &str = "waits for a decision:";
+
 /// In milliseconds.
 const DAY: u64 = 24 * 3_600 * 1_000;
 /// The digits before the extension in a direct number. `1101` is another extension than `101`.
@@ -62,6 +62,10 @@ pub struct ImportPlan {
     pub refusal: Option<BadChange>,
     /// Possible mistakes in rows that are accepted.
     pub warnings: Vec<String>,
+    /// Those of `warnings` that only repeat the question of a row.
+    pub repeated_questions: Vec<String>,
+    /// The import changes the address of the administrator who sends it.
+    pub moves_sender: bool,
     /// Of [`Importer::supply`]: why accounts or their aliases are passed over.
     pub problems: Vec<String>,
     /// The new main addresses, by the former ones.
@@ -162,11 +166,11 @@ impl Importer<'_> {
             plan.rows.iter().find(|row| !options.actor.is_empty() && row.former_address == options.actor)
         {
             let warning = format!(
-                "{} to {}, which ends your session, and your present SIP password may stop working; if you have no other log-in, first invite yourself on your page under People",
-                ImportPlan::OWN_MOVE,
+                "you move yourself to {}, which ends your session, and your present SIP password may stop working; if you have no other log-in, first invite yourself on your page under People",
                 own.address
             );
             plan.warnings.insert(0, warning);
+            plan.moves_sender = true;
         }
         if options.source != RowSource::Scim {
             let warnings = absence::emptied_departments(&tenancy, &plan);
@@ -221,14 +225,6 @@ impl ImportOptions {
 }
 
 impl ImportPlan {
-    /// The beginning of the warning for an administrator whom the own import moves.
-    pub const OWN_MOVE: &str = "you move yourself";
-
-    /// Returns whether a warning is only for clients that do not show the waiting rows.
-    pub fn repeats_question(warning: &str) -> bool {
-        warning.contains(WAITS)
-    }
-
     /// Says why the plan needs a confirmation.
     pub fn large_change(&self) -> String {
         format!(
@@ -333,7 +329,7 @@ pub fn extensions_in(address: &str) -> impl Iterator<Item = &str> {
 
 fn why_skipped(row: &PlannedRow) -> String {
     let texts: Vec<_> = [&*row.address, &*row.name].into_iter().filter(|text| !text.is_empty()).collect();
-    let verb = if row.waits { WAITS } else { "is skipped, because" };
+    let verb = if row.waits { "waits for a decision:" } else { "is skipped, because" };
     let whom = if texts.is_empty() { String::new() } else { format!(" ({})", texts.join(", ")) };
     format!("line {}{whom} {verb} {}", row.line, row.detail)
 }

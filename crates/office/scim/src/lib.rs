@@ -30,6 +30,7 @@ use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
 use axum::{Extension, Json, Router};
+use reasons::Reason;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 use tokio::time::timeout;
@@ -226,7 +227,7 @@ fn response(document: Value) -> Response {
 }
 
 impl ScimType {
-    fn because(self, reason: impl Into<String>, remedy: impl Into<String>) -> ScimError {
+    fn because(self, reason: impl Into<Reason>, remedy: impl Into<Reason>) -> ScimError {
         ScimError { error: ApiError::bad_request(reason, remedy), scim_type: Some(self) }
     }
 

@@ -12,6 +12,7 @@ use std::fmt::{self, Write};
 use std::sync::Arc;
 
 use icu_normalizer::{ComposingNormalizerBorrowed, DecomposingNormalizerBorrowed};
+use reasons::{Predicate, Reason};
 
 pub(crate) const MAX_KEY_BYTES: usize = 512;
 
@@ -296,51 +297,61 @@ impl BadAddress {
         self
     }
 
-    /// Formats the value and the reason.
-    pub fn fault(&self) -> String {
-        format!("{:?} is not an address: {}", self.text, self.flaw)
+    /// Returns the value and the reason.
+    pub fn fault(&self) -> Reason {
+        self.predicate().about(&format_args!("{:?}", self.text))
     }
 
-    /// Formats the suggestion.
-    pub fn remedy(&self) -> String {
+    /// Returns the reason without the value.
+    pub fn predicate(&self) -> Predicate {
+        reasons::no_address().because(self.flaw.reason())
+    }
+
+    /// Returns the suggestion.
+    pub fn remedy(&self) -> Reason {
         match &self.instead {
-            Some(uri) => format!("write {uri}"),
-            None => format!("write an address such as {EXAMPLE}"),
+            Some(uri) => format!("write {uri}").into(),
+            None => reasons::write_address(&EXAMPLE),
         }
+    }
+
+    /// Returns the value, the reason and the suggestion in one sentence.
+    pub fn reason(&self) -> Reason {
+        if self.instead.is_some() {
+            return self.fault().and(self.remedy());
+        }
+        reasons::address_like(&EXAMPLE).because(self.flaw.reason()).about(&format_args!("{:?}", self.text))
     }
 }
 
 impl fmt::Display for BadAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.instead {
-            Some(uri) => write!(f, "{:?} is not an address: {}; write {uri}", self.text, self.flaw),
-            None => write!(f, "{:?} is not an address such as {EXAMPLE}: {}", self.text, self.flaw),
-        }
+        self.reason().fmt(f)
     }
 }
 
 impl std::error::Error for BadAddress {}
 
-impl fmt::Display for Flaw {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Flaw::NoUser => "the user is missing",
-            Flaw::NoDomain => "it needs a user and a domain with an @ between them",
-            Flaw::Scheme => "its scheme is not sip:, sips: or pres:",
-            Flaw::Number => "a telephone number needs a domain",
-            Flaw::Slashes => "the two slashes belong to web addresses",
-            Flaw::Escape => "two hexadecimal digits must follow each %, and a % itself is written %25",
-            Flaw::SecondAt => "it has more than one @, and one in the user is written %40",
-            Flaw::Character(' ') => "the user begins or ends with a space",
-            Flaw::Character(c) if is_around(*c) => {
-                return write!(f, "the user holds the quotation mark or bracket {c}");
+impl Flaw {
+    fn reason(self) -> Reason {
+        match self {
+            Flaw::NoUser => reasons::no_user(),
+            Flaw::NoDomain => reasons::no_at(),
+            Flaw::Scheme => reasons::scheme(),
+            Flaw::Number => reasons::number_domain(),
+            Flaw::Slashes => reasons::slashes(),
+            Flaw::Escape => "two hexadecimal digits must follow each %, and a % itself is written %25".into(),
+            Flaw::SecondAt => reasons::two_ats(),
+            Flaw::Character(' ') => "the user begins or ends with a space".into(),
+            Flaw::Character(c) if is_around(c) => {
+                format!("the user holds the quotation mark or bracket {c}").into()
             }
             Flaw::Character(c) => {
-                return write!(f, "the user holds the invisible character U+{:04X}", u32::from(*c));
+                format!("the user holds the invisible character U+{:04X}", u32::from(c)).into()
             }
-            Flaw::Domain => "the domain is missing or holds more than letters, digits, hyphens and dots",
-            Flaw::TooLong => "it is longer than 512 bytes",
-        })
+            Flaw::Domain => reasons::bad_domain(),
+            Flaw::TooLong => "it is longer than 512 bytes".into(),
+        }
     }
 }
 
@@ -446,7 +457,7 @@ mod tests {
 
         let number = PresentityKey::read("tel:1").unwrap_err().in_domain("lab.test");
         assert_eq!(number.remedy(), "write sip:1@lab.test");
-        assert!(refused.to_string().len() < 400 && refused.fault().contains("üü…"), "{refused}");
+        assert!(refused.to_string().len() < 400 && refused.fault().to_string().contains("üü…"), "{refused}");
         assert_eq!(refused.remedy(), "write an address such as sip:alice@example.com");
     }
 

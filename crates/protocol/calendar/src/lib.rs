@@ -43,6 +43,7 @@ use event::EventReader;
 use file::Packed;
 use passed_over::{PassedOver, quote};
 use presence::time::Timestamp;
+use reasons::Reason;
 use search::Search;
 use serde::{Deserialize, Serialize};
 use survey::Survey;
@@ -80,6 +81,8 @@ pub struct BusyTimes {
     pub guessed: Guessed,
     /// With the reasons, in at most 10 lines.
     pub passed_over: Vec<String>,
+    /// Those of `passed_over` that have codes.
+    pub clauses: Vec<Reason>,
 }
 
 /// What neither the file nor the user has stated.
@@ -112,21 +115,24 @@ pub enum EventKind {
 
 /// The whole file is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.reason())]
 pub enum BadCalendar {
     /// With the limit.
-    #[error(
-        "the calendar is larger than the limit of {} (limits.calendar), which also counts after decompression: export a shorter time",
-        size(*.0)
-    )]
     TooLarge(usize),
-    #[error("the compressed calendar cannot be unpacked ({0}): use the .ics file itself")]
     Compressed(String),
-    #[error(
-        "this is not a calendar, because the line BEGIN:VCALENDAR is missing: use the address or the export in the format iCalendar (.ics), and keep its line ends (with curl: --data-binary)"
-    )]
     NotCalendar,
-    #[error("the server's answer ends in the middle of the calendar")]
     CutOff,
+}
+
+impl BadCalendar {
+    pub fn reason(&self) -> Reason {
+        match self {
+            BadCalendar::TooLarge(value) => format!("the calendar is larger than the limit of {} (limits.calendar), which also counts after decompression: export a shorter time", size(*value)).into(),
+            BadCalendar::Compressed(value) => format!("the compressed calendar cannot be unpacked ({value}): use the .ics file itself").into(),
+            BadCalendar::NotCalendar => reasons::no_calendar(),
+            BadCalendar::CutOff => "the server's answer ends in the middle of the calendar".into(),
+        }
+    }
 }
 
 impl BusyQuery<'_> {
@@ -144,7 +150,7 @@ impl BusyQuery<'_> {
             passed_over.note("no meeting has an address of `owner`, so declined meetings count too");
         }
         if self.owner.is_empty() && guessed_owner.is_none() && survey.lacks_user() {
-            passed_over.note("the owner is unknown, so declined meetings count too; set `owner`, or the person's mail address");
+            passed_over.note_coded(reasons::calendar_owner());
         }
         if survey.is_cancellation {
             passed_over
@@ -218,6 +224,7 @@ impl BusyQuery<'_> {
             cut_at: cut_at.map(to_timestamp),
             is_cut_off: search.is_cut_off,
             guessed,
+            clauses: std::mem::take(&mut passed_over.clauses),
             passed_over: passed_over.into_lines(),
         }
     }

@@ -2,6 +2,8 @@
 
 use std::fmt::{Display, Write};
 
+use reasons::Reason;
+
 /// Reasons beyond the first ones are counted.
 const MAX_REASONS: usize = 10;
 /// The longest text of the file that a reason quotes, in characters.
@@ -11,6 +13,8 @@ const QUOTED: usize = 40;
 pub struct PassedOver {
     reasons: Vec<String>,
     more: usize,
+    /// Those of `reasons` that have codes.
+    pub clauses: Vec<Reason>,
 }
 
 impl PassedOver {
@@ -24,6 +28,12 @@ impl PassedOver {
             true => self.reasons.push(reason.to_string()),
             false => self.more += 1,
         }
+    }
+
+    /// The same for a reason that the pages translate.
+    pub fn note_coded(&mut self, reason: Reason) {
+        self.note(&reason);
+        self.clauses.push(reason);
     }
 
     pub fn into_lines(mut self) -> Vec<String> {

@@ -6,6 +6,7 @@ use jiff::Timestamp as Date;
 use presence::format::pidf::STORED_DOCUMENT_BYTES;
 use presence::status::Status;
 use presence::time::Timestamp;
+use reasons::Reason;
 use serde::{Deserialize, Serialize};
 
 use crate::zone::{Definitions, Zones};
@@ -53,6 +54,17 @@ pub struct LastRead {
     pub guessed: Guessed,
     /// The time from which the calendar has more meetings than are kept.
     pub cut_at: Option<Date>,
+    /// Those of `last_error` and `passed_over` that have codes. A manager of 0.5.0 ignores this field, so it needs no level.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub clauses: Vec<Reason>,
+}
+
+impl LastRead {
+    /// Returns `last_error` or an entry of `passed_over` with its codes, if those are stored.
+    pub fn reason_of(&self, sentence: &str) -> Reason {
+        let stored = self.clauses.iter().find(|reason| **reason == sentence);
+        stored.cloned().unwrap_or_else(|| sentence.into())
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -93,6 +105,7 @@ impl UserCalendar {
         let last_read = LastRead {
             last_success: now.0,
             passed_over: times.passed_over,
+            clauses: times.clauses,
             guessed: times.guessed,
             cut_at: times.cut_at.map(Timestamp::date),
             ..LastRead::default()

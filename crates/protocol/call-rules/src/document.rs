@@ -21,6 +21,7 @@ use std::fmt;
 use jiff::civil::DateTime;
 use notation::Hours;
 use presence::status::Status;
+use reasons::Reason;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{Deserializer, Error, MapAccess, Visitor};
 use serde::ser::{SerializeMap, Serializer};
@@ -261,9 +262,13 @@ fn forwards<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Forward>, 
 
 fn delay<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u32>, D::Error> {
     let Some(Text(text)) = Option::deserialize(deserializer)? else { return Ok(None) };
+    read_delay(&text).map(Some).map_err(D::Error::custom)
+}
+
+/// Returns the seconds for which the phones ring.
+pub fn read_delay(text: &str) -> Result<u32, Reason> {
     let delay = text.trim().parse().ok().filter(|delay| DELAYS.contains(delay));
-    let error = || D::Error::custom(format!("{} is not a delay; write 1 to 600 seconds", quoted(&text)));
-    delay.ok_or_else(error).map(Some)
+    delay.ok_or_else(|| reasons::delay().about(&quoted(text)).and(reasons::write_delay()))
 }
 
 impl<'de> Deserialize<'de> for Forwards {

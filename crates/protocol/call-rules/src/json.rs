@@ -4,6 +4,7 @@ use std::fmt;
 use std::marker::PhantomData;
 
 pub use notation::quoted;
+use reasons::Reason;
 use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
 use serde::de::{
     Deserialize, Deserializer, Error, IgnoredAny, IntoDeserializer, MapAccess, SeqAccess, Unexpected, Visitor,
@@ -17,12 +18,12 @@ pub struct Object<T>(pub T);
 
 /// A value that a stored document has as a line of text.
 pub trait Line: Sized + fmt::Display {
-    fn restored(line: &str) -> Result<Self, String>;
+    fn restored(line: &str) -> Result<Self, Reason>;
 }
 
 impl Line for notation::Hours {
-    fn restored(line: &str) -> Result<Self, String> {
-        notation::Hours::restored(line).map_err(|bad| bad.to_string())
+    fn restored(line: &str) -> Result<Self, Reason> {
+        notation::Hours::restored(line).map_err(|bad| bad.reason())
     }
 }
 

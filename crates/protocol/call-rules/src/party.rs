@@ -5,6 +5,7 @@ use std::fmt;
 
 use address::{BadAddress, PresentityKey};
 use notation::{BadInput, ListedParty, Party, Pattern, is_dash, normalise_number};
+use reasons::Reason;
 use sip::Scheme;
 
 use crate::json::{Line, quoted};
@@ -62,30 +63,22 @@ impl Callers {
                 Party::Everybody => callers.extend(Pattern::parse("_!").map(Callers::Pattern)),
                 Party::Domain(domain) => callers.push(Callers::Domain(domain)),
                 Party::Address(address) if Identity::parse(address.as_str()).address.is_none() => {
-                    return Err(BadInput::new(
-                        text,
-                        "stands for unknown callers, who are on no list",
-                        "remove it",
-                    ));
+                    return Err(BadInput::new(text, reasons::unknown_callers(), "remove it"));
                 }
                 Party::Address(address) => callers.push(Callers::Address(address)),
                 // The stored form of `tel:12*` would be a prefix when it is written again.
                 Party::Number(number)
                     if number.ends_with('*') && !number.starts_with(['*', '#']) || !has_digit(&number) =>
                 {
-                    let remedy = "write * for every caller, 12* for a prefix, or a number";
-                    return Err(BadInput::new(
-                        text,
-                        "is neither the number of a caller nor a prefix",
-                        remedy,
-                    ));
+                    let remedy = reasons::write_prefix();
+                    return Err(BadInput::new(text, reasons::no_prefix(), remedy));
                 }
                 Party::Number(number) => callers.push(Callers::Number(number)),
                 Party::Range(range) => callers.extend(range.patterns().into_iter().map(Callers::Pattern)),
                 Party::Pattern(pattern) => callers.push(Callers::Pattern(pattern)),
                 Party::Name(_) => {
-                    let remedy = "write 100, alice@example.com, *@example.com or a pattern as _1XXX";
-                    return Err(BadInput::new(text, "is neither a number nor an address", remedy));
+                    let remedy = reasons::write_callers();
+                    return Err(BadInput::new(text, reasons::no_caller(), remedy));
                 }
             }
         }
@@ -106,10 +99,10 @@ impl Callers {
 }
 
 impl Line for Callers {
-    fn restored(text: &str) -> Result<Callers, String> {
+    fn restored(text: &str) -> Result<Callers, Reason> {
         let text = text.trim();
         if text.starts_with('_') {
-            let pattern = Pattern::parse(text).map_err(|reason| format!("{} {reason}", quoted(text)))?;
+            let pattern = Pattern::parse(text).map_err(|bad| bad.fault_of(&quoted(text)).and(bad.remedy))?;
             return Ok(Callers::Pattern(pattern));
         }
         if let Some(domain) = text.strip_prefix('@') {
@@ -123,11 +116,9 @@ impl Line for Callers {
             return Ok(Callers::Number(number));
         }
         if !text.contains('@') {
-            let reason =
-                "is neither a number nor an address; write 100, sip:alice@example.com or a pattern as _1XXX";
-            return Err(format!("{} {reason}", quoted(text)));
+            return Err(reasons::no_caller().about(&quoted(text)).and(reasons::write_caller()));
         }
-        let refusal = |error: BadAddress| format!("{}; {}", error.fault(), error.remedy());
+        let refusal = |error: BadAddress| error.fault().and(error.remedy());
         PresentityKey::read(text).map(Callers::Address).map_err(refusal)
     }
 }
@@ -182,7 +173,7 @@ mod tests {
     #[test]
     fn an_entry_without_a_meaning_is_refused_with_the_remedy() {
         for entry in ["", "1XXX", "alice", "_", "_1[2", "alice@", "http://lab.test", "tel:", "tel:alice"] {
-            let error = Callers::restored(entry).unwrap_err();
+            let error = Callers::restored(entry).unwrap_err().to_string();
 
             assert!(error.starts_with(&format!("{entry:?}")) && error.contains("write"), "{error}");
         }

@@ -4,6 +4,7 @@ use address::PresentityKey;
 use notation::Hours;
 use presence::status::Status;
 use presence::time::Timestamp;
+use reasons::Reason;
 
 use crate::CallRules;
 use crate::document::{Condition, Forward};
@@ -36,7 +37,7 @@ impl CallRules {
     }
 
     /// Describes the parts that never apply from now on: the first one of each kind.
-    pub fn idle_parts(&self, now: Timestamp) -> Vec<String> {
+    pub fn idle_parts(&self, now: Timestamp) -> Vec<Reason> {
         let mut parts = self.idle_statuses();
         parts.extend(
             [
@@ -53,20 +54,18 @@ impl CallRules {
     }
 
     /// Describes a forward of do not disturb that does not replace the refusal.
-    pub fn idle_redirection(&self) -> Option<String> {
+    pub fn idle_redirection(&self) -> Option<Reason> {
         let Forward { to, .. } = self.document.redirections().first()?;
         let do_not_disturb = &self.document.do_not_disturb;
         let remedy = match do_not_disturb.redirects {
-            None => "save the forwards again; during an upgrade, after `vedette ctl upgrade finish`",
-            Some(false) if is_always(do_not_disturb.condition()) => {
-                "save the forwards on the page, or set `do_not_disturb.redirects`"
-            }
+            None => "save the forwards again; during an upgrade, after `vedette ctl upgrade finish`".into(),
+            Some(false) if is_always(do_not_disturb.condition()) => reasons::save_quiet(),
             Some(_) => return None,
         };
-        Some(format!("do not disturb refuses calls and does not send them to {to}; {remedy}"))
+        Some(reasons::quiet_idle(&to).and(remedy))
     }
 
-    fn idle_statuses(&self) -> Vec<String> {
+    fn idle_statuses(&self) -> Vec<Reason> {
         let (do_not_disturb, forward) = (&self.document.do_not_disturb, &self.document.forward);
         let always_refuses = is_always(do_not_disturb.condition());
         let hides_default = forward.by_status.get(&Status::Available).is_some_and(|available| {
@@ -80,57 +79,51 @@ impl CallRules {
         let parts = [
             (
                 always_refuses && waits_for_phone,
-                "no phone rings in the status dnd, so of its forwards only `always` applies",
+                "no phone rings in the status dnd, so of its forwards only `always` applies".into(),
             ),
             (
                 always_refuses && do_not_disturb.in_every_status,
-                "`in_every_status` without `hours` refuses calls at all times; add hours, or remove it",
+                "`in_every_status` without `hours` refuses calls at all times; add hours, or remove it".into(),
             ),
             (
                 forward.by_status.contains_key(&Status::OnThePhone),
-                r#"the status "busy" counts only if the user chooses it; for a busy phone write "default": {"busy": ...}"#,
+                r#"the status "busy" counts only if the user chooses it; for a busy phone write "default": {"busy": ...}"#.into(),
             ),
             (
                 hides_default,
-                "the status available has forwards of its own, so the default forward by hours does not apply in it",
+                reasons::office_idle(),
             ),
         ];
-        parts.into_iter().filter(|(is_idle, _)| *is_idle).map(|(_, reason)| reason.to_owned()).collect()
+        parts.into_iter().filter(|(is_idle, _)| *is_idle).map(|(_, reason)| reason).collect()
     }
 
-    fn shadowed(&self) -> Option<String> {
+    fn shadowed(&self) -> Option<Reason> {
         let mut lists = self.document.forward.all().flat_map(|one| [&one.always, &one.busy, &one.no_answer]);
         let Forward { to, .. } = lists
             .find_map(|list| list.iter().skip_while(|forward| !is_always(forward.condition())).nth(1))?;
-        Some(format!(
-            "the forward to {to} follows one without hours, which applies first; one call has one target, so it has no effect while that one is there"
-        ))
+        Some(reasons::shadowed(&to))
     }
 
-    fn fixed_zone(&self) -> Option<String> {
+    fn fixed_zone(&self) -> Option<Reason> {
         let zone = self.document.time_zone.as_ref()?.to_string();
         if zone.starts_with("Etc/GMT") && zone.contains(['+', '-']) {
-            return Some(format!(
-                "the time zone {zone} has the reverse sign of its offset from UTC, and no summer time; write a city"
-            ));
+            return Some(reasons::reverse_zone(&zone));
         }
         let (_, city) = WITHOUT_SUMMER_TIME.iter().find(|(name, _)| *name == zone)?;
-        Some(format!("the time zone {zone} has no summer time; write a city, such as {city}"))
+        Some(reasons::summer_time(&zone, &city))
     }
 
-    fn country_code(&self) -> Option<String> {
+    fn country_code(&self) -> Option<Reason> {
         let is_country_code = |callers: &&Callers| matches!(callers, Callers::Number(number) if number.starts_with('+') && number.len() <= "+420".len());
         let code = self.document.callers().find(is_country_code)?;
-        Some(format!("no caller has the number {code}; write {code}* for all numbers that begin so"))
+        Some(reasons::country_code(&code, &code))
     }
 
-    fn idle_hours(&self, now: Timestamp) -> Option<String> {
+    fn idle_hours(&self, now: Timestamp) -> Option<Reason> {
         let (document, at) = (&self.document, self.local(now));
         let mut hours = document.conditions().flat_map(|condition| [condition.hours, condition.except]);
         if let Some((days, times)) = hours.find_map(times_without_days) {
-            return Some(format!(
-                "{times} applies on every day; for the days of \"{days}\" only, write a comma in place of the semicolon"
-            ));
+            return Some(reasons::every_day(&times, &days));
         }
         let is_over = |condition: &Condition<'_>| {
             let boundaries = std::iter::successors(Some(at), |at| condition.next_boundary(*at));
@@ -138,7 +131,7 @@ impl CallRules {
         };
         let over = document.conditions().find(is_over)?;
         let hours: Vec<_> = over.hours.iter().map(ToString::to_string).collect();
-        Some(format!("the hours \"{}\" are over, or are all in `except`", hours.join("; ")))
+        Some(reasons::hours_over(&hours.join("; ")))
     }
 }
 
@@ -164,7 +157,9 @@ mod tests {
             CallRules::parse_for(document.as_bytes(), &["a@x"])
                 .unwrap()
                 .idle_parts(Timestamp(1_800_000_000_000))
-                .join("; ")
+                .into_iter()
+                .collect::<Reason>()
+                .to_string()
         };
 
         for (forward, reason) in [
@@ -188,7 +183,7 @@ mod tests {
             assert!(idle(forward).contains(reason), "{forward}");
         }
         let eastern = CallRules::parse_for(br#"{"time_zone": "est"}"#, &["a@x"]).unwrap();
-        assert!(eastern.idle_parts(Timestamp(1))[0].contains("America/New_York"));
+        assert!(eastern.idle_parts(Timestamp(1))[0].to_string().contains("America/New_York"));
         for hours in ["Mon", "Sat 9-17", "2030-12-24"] {
             assert_eq!(
                 idle(&format!(r#"{{"default": {{"busy": [{{"to": "2", "hours": "{hours}"}}, "1"]}}}}"#)),

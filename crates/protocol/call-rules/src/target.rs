@@ -5,6 +5,7 @@ use std::str::FromStr;
 
 use address::PresentityKey;
 use notation::{BadInput, Party, normalise_number};
+use reasons::{Predicate, Reason};
 use sip::{Scheme, Uri};
 
 use crate::json::quoted;
@@ -20,8 +21,8 @@ pub enum ForwardTarget {
 
 impl ForwardTarget {
     /// Reads what a person wrote. [`FromStr`] reads a stored target.
-    pub fn read(text: &str) -> Result<ForwardTarget, String> {
-        let refusal = |bad: BadInput| bad.to_string();
+    pub fn read(text: &str) -> Result<ForwardTarget, Reason> {
+        let refusal = |bad: BadInput| bad.reason();
         let is_pattern =
             |number: &String| (number.starts_with('+') || number.starts_with("00")) && number.ends_with('*');
         if let Some(number) = notation::number(text).map_err(refusal)?.filter(|number| !is_pattern(number)) {
@@ -40,17 +41,9 @@ impl ForwardTarget {
                     Ok(ForwardTarget::Number(number.clone()))
                 }
                 Party::Number(_) | Party::Address(_) | Party::Name(_) => one.text.parse(),
-                _ => Err(refusal(BadInput::new(
-                    text,
-                    "stands for many targets",
-                    "write one number or address",
-                ))),
+                _ => Err(refusal(BadInput::new(text, reasons::many_targets(), reasons::write_one()))),
             },
-            _ => Err(refusal(BadInput::new(
-                text,
-                "has several targets, and a call goes to one",
-                "write one of them",
-            ))),
+            _ => Err(refusal(BadInput::new(text, reasons::several_targets(), reasons::write_one_of()))),
         }
     }
 
@@ -85,38 +78,36 @@ impl ForwardTarget {
 }
 
 impl FromStr for ForwardTarget {
-    type Err = String;
+    type Err = Reason;
 
-    fn from_str(text: &str) -> Result<ForwardTarget, String> {
+    fn from_str(text: &str) -> Result<ForwardTarget, Reason> {
         let text = text.trim();
         if let Some(number) = normalise_number(text) {
             return Ok(ForwardTarget::Number(number));
         }
-        let refuse = |reason: &str| Err(format!("{} {reason}", quoted(text)));
+        let refuse = |fault: Predicate, remedy: Reason| Err(fault.about(&quoted(text)).and(remedy));
         match Scheme::of(text) {
             Scheme::Tel => {
                 let (number, params) = text[4..].split_at(text[4..].find(';').unwrap_or(text.len() - 4));
                 let uri = normalise_number(number).map(|number| format!("tel:{number}{params}"));
                 match uri.filter(|uri| Uri::parse(uri).is_ok()) {
                     Some(uri) => Ok(ForwardTarget::Uri(uri)),
-                    None => refuse("is not a tel URI; write for example tel:+43123456"),
+                    None => refuse(reasons::no_tel(), reasons::example(&"tel:+43123456")),
                 }
             }
             Scheme::Sip | Scheme::Sips => match Uri::parse(text) {
-                Ok(_) if !text.is_ascii() => refuse("has letters that a URI must escape; write é as %C3%A9"),
+                Ok(_) if !text.is_ascii() => Err(reasons::escape().about(&quoted(text))),
                 Ok(uri) if !uri.headers.is_empty() || uri.params.get("method").is_some() => {
-                    refuse("has headers or a method, which a call must not get; remove them")
+                    Err(reasons::headers().about(&quoted(text)))
                 }
                 Ok(_) => Ok(ForwardTarget::Uri(text.to_owned())),
-                Err(_) => refuse("is not a SIP URI; write for example sip:alice@example.com"),
+                Err(_) => refuse(reasons::no_sip(), reasons::example(&"sip:alice@example.com")),
             },
             _ if text.contains('@') => match PresentityKey::read(text) {
                 Ok(address) => Ok(ForwardTarget::Uri(address.uri())),
-                Err(error) => Err(format!("{}; {}", error.fault(), error.remedy())),
+                Err(error) => Err(error.fault().and(error.remedy())),
             },
-            _ => refuse(
-                "is neither a number nor a URI; write for example 200, +43123456 or sip:alice@example.com",
-            ),
+            _ => refuse(reasons::no_target(), reasons::examples(&"200, +43123456", &"sip:alice@example.com")),
         }
     }
 }
@@ -174,7 +165,7 @@ mod tests {
             "@lab.test",
             "sip:bob@lab.test\r\nVia: x",
         ] {
-            let error = written.parse::<ForwardTarget>().unwrap_err();
+            let error = written.parse::<ForwardTarget>().unwrap_err().to_string();
 
             assert!(
                 error.starts_with(&format!("{written:?}"))

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use notation::BadInput;
+use reasons::Reason;
 
 use crate::json::Line;
 use crate::party::{Callers, Identity};
@@ -102,12 +103,11 @@ impl CallRules {
     }
 
     /// Describes the forwards that were stored before their targets were forbidden.
-    pub fn forbidden_part(&self, limits: &TargetLimits) -> Option<String> {
+    pub fn forbidden_part(&self, limits: &TargetLimits) -> Option<Reason> {
         let forbidden = self.document.forwards().filter(|forward| limits.forbid(&forward.to));
         let targets =
             Vec::from_iter(BTreeSet::from_iter(forbidden.map(|forward| forward.to.as_str()))).join(", ");
-        (!targets.is_empty())
-            .then(|| format!("the tenant does not allow forwards to {targets}, so they have no effect"))
+        (!targets.is_empty()).then(|| reasons::forbidden_idle(&targets))
     }
 
     pub fn without_forwards(mut self) -> CallRules {

@@ -10,10 +10,11 @@ use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor}
 use serde_json::{Map, Value};
 
 use crate::bad_rules::BadRules;
-use crate::document::Document;
+use crate::document::{Document, read_delay};
 use crate::json::{self, quoted};
 use crate::party::Callers;
 use crate::target::ForwardTarget;
+use crate::zone::Zone;
 
 /// JSON in which no object has a name twice. [`Value`] would keep only the last of the two.
 struct UniqueNames;
@@ -23,12 +24,12 @@ pub fn read(document: &[u8]) -> Result<Document, BadRules> {
     let mut value: Value = serde_json::from_slice(document)?;
     // The answer to a write may have it, and may be sent back.
     value.as_object_mut().map(|fields| fields.remove("warning"));
-    normalise(&mut value, &mut Vec::new()).map_err(BadRules::Value)?;
+    normalise(&mut value, &mut Vec::new())?;
     Ok(json::object(value)?)
 }
 
 /// `path`: the names of the fields that lead to the value. A value of a wrong type stays, and `document` refuses it.
-fn normalise(value: &mut Value, path: &mut Vec<String>) -> Result<(), String> {
+fn normalise(value: &mut Value, path: &mut Vec<String>) -> Result<(), BadRules> {
     let field = path.last().map_or("", String::as_str);
     let text = match value {
         Value::Object(fields) => return normalise_fields(fields, path),
@@ -47,22 +48,25 @@ fn normalise(value: &mut Value, path: &mut Vec<String>) -> Result<(), String> {
         _ => return Ok(()),
     };
     let stored = match field {
-        "ring_through" => Callers::read(&text).map(lines).map_err(|bad| bad.to_string()),
+        "ring_through" => Callers::read(&text).map(lines).map_err(|bad| bad.reason()),
         "hours" | "except" if text.trim().is_empty() => Ok(Value::Array(Vec::new())),
-        "hours" | "except" => Hours::read(&text).map(lines).map_err(|bad| bad.to_string()),
+        "hours" | "except" => Hours::read(&text).map(lines).map_err(|bad| bad.reason()),
         "to" | "always" | "busy" | "no_answer" => {
             ForwardTarget::read(&text).map(|target| target.as_str().into())
         }
-        "after" => {
-            notation::duration(&text, TimeUnit::Seconds).map(Value::from).map_err(|bad| bad.to_string())
-        }
+        // `document` refuses the next two as well, but serde would reduce the refusal to its sentence.
+        "after" => match notation::duration(&text, TimeUnit::Seconds) {
+            Ok(seconds) => Ok(read_delay(&seconds.to_string()).map_err(BadRules::Value)?.into()),
+            Err(bad) => Err(bad.reason()),
+        },
+        "time_zone" if path.len() == 1 => return text.parse::<Zone>().map(drop).map_err(BadRules::Value),
         _ => return Ok(()),
     };
-    *value = stored.map_err(|refusal| format!("{}: {refusal}", path.join(".")))?;
+    *value = stored.map_err(|reason| BadRules::Field(path.join("."), reason))?;
     Ok(())
 }
 
-fn normalise_fields(fields: &mut Map<String, Value>, path: &mut Vec<String>) -> Result<(), String> {
+fn normalise_fields(fields: &mut Map<String, Value>, path: &mut Vec<String>) -> Result<(), BadRules> {
     for (name, value) in fields {
         path.push(name.escape_debug().take(32).collect());
         normalise(value, path)?;

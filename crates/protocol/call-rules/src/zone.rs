@@ -6,6 +6,7 @@ use std::str::FromStr;
 use jiff::civil::DateTime;
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 use jiff::{SignedDuration, Timestamp};
+use reasons::Reason;
 
 use crate::json::quoted;
 
@@ -36,20 +37,18 @@ impl Zone {
 }
 
 impl FromStr for Zone {
-    type Err = String;
+    type Err = Reason;
 
-    fn from_str(text: &str) -> Result<Zone, String> {
+    fn from_str(text: &str) -> Result<Zone, Reason> {
         let name = text.trim();
         let bundled = TimeZoneDatabase::bundled().get(name).ok();
         // Files such as `localtime` and `posixrules` are no zones, and other managers may lack them.
         let is_zone = bundled.is_some() || name.contains('/');
         let of_system = jiff::tz::db().get(name).ok().filter(|_| is_zone);
-        of_system.or(bundled).map(Zone).ok_or_else(|| {
-            format!(
-                "{} is not a time zone; write a name of the IANA database, as Europe/Vienna",
-                quoted(text)
-            )
-        })
+        of_system
+            .or(bundled)
+            .map(Zone)
+            .ok_or_else(|| reasons::zone().about(&quoted(text)).and(reasons::write_zone()))
     }
 }
 

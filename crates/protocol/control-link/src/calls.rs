@@ -1,6 +1,7 @@
 //! The calls that a user starts through the API. The user's own phone rings first; when it is answered, the PBX dials the number.
 
 use notation::{BadInput, ListedParty, Party, Pattern, is_separator};
+use reasons::Reason;
 use sip::{Instant, Rate, RateLimiter};
 
 use crate::names::{MAX_NAME, NameTemplate};
@@ -37,27 +38,33 @@ pub(crate) struct CallRates(RateLimiter<String>);
 
 /// Why no call was started.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.reason())]
 pub enum CallRefusal {
-    #[error("the PBX of this domain has no `ami.calls` or `event_socket.calls`")]
     Disabled,
-    #[error("the control link of the PBX has no `calls.pickup`")]
     PickupDisabled,
-    #[error("the number is empty, too long, or has other characters than digits, letters, `*`, `#` and `+`")]
     BadNumber,
-    #[error("{0}")]
-    UnclearNumber(String),
-    #[error("{0} is not in `calls.allowed` of the PBX's control link")]
+    UnclearNumber(Reason),
     NotAllowed(String),
-    #[error(
-        "no address of this user is an extension with a hint (AMI) or a registered phone (event socket) at the PBX"
-    )]
     NoExtension,
-    #[error("too many calls were started in the last minute; the next is possible in {0} s")]
     TooOften(u64),
-    #[error("the control link of the PBX is down, or has too many open actions")]
     NotConnected,
-    #[error("the PBX refuses the call: {0}")]
     Refused(String),
+}
+
+impl CallRefusal {
+    pub fn reason(&self) -> Reason {
+        match self {
+            CallRefusal::Disabled => reasons::no_calls(),
+            CallRefusal::PickupDisabled => reasons::no_pickup(),
+            CallRefusal::BadNumber => "the number is empty, too long, or has other characters than digits, letters, `*`, `#` and `+`".into(),
+            CallRefusal::UnclearNumber(value) => value.clone(),
+            CallRefusal::NotAllowed(value) => reasons::call_forbidden(&value),
+            CallRefusal::NoExtension => reasons::call_no_phone(),
+            CallRefusal::TooOften(value) => reasons::call_rate(&value),
+            CallRefusal::NotConnected => reasons::call_link(),
+            CallRefusal::Refused(value) => reasons::call_refused().because(value.as_str()),
+        }
+    }
 }
 
 /// How long the user's own phone rings.
@@ -72,7 +79,7 @@ impl CallSettings {
             CallKind::Dial => "",
             CallKind::PickUp => self.pickup.as_deref().ok_or(CallRefusal::PickupDisabled)?,
         };
-        let digits = notation::number(typed).map_err(|bad| CallRefusal::UnclearNumber(bad.to_string()))?;
+        let digits = notation::number(typed).map_err(|bad| CallRefusal::UnclearNumber(bad.reason()))?;
         let number = number(digits.as_deref().unwrap_or(typed)).ok_or(CallRefusal::BadNumber)?;
         if self.allowed.contains(&number) {
             Ok(format!("{prefix}{number}"))

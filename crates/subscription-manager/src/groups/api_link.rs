@@ -8,6 +8,7 @@ use bytes::Bytes;
 use cluster::{Clocks, Group, Members, Splits};
 use document_kinds::DocumentKind;
 use presence_agent::api::{AddressUser, ApiReply, ApiRequest, CatalogueState, Cause, SetDocument, Write};
+use reasons::{ClauseCode, Reason};
 use rpc::RefusalCause;
 
 use placement::{GroupId, PresentityKey, Slot, SlotTable, Topology, timeouts};
@@ -161,8 +162,7 @@ impl ApiLink {
     }
 
     pub async fn key(&self, presentity: &str) -> Result<(PresentityKey, GroupId), Status> {
-        let key =
-            addresses::presentity(presentity, &self.api()?.domains()?).map_err(Status::invalid_argument)?;
+        let key = addresses::presentity(presentity, &self.api()?.domains()?).map_err(rpc::invalid)?;
         let (main, group) = self.kept(key).await?;
         self.api()?.refuse_renumbering(&main)?;
         Ok((main, group))
@@ -254,7 +254,11 @@ impl MemberApi {
             true => Status::unavailable("this manager cannot open its record; its log has the reason"),
             false => {
                 let error = "this manager keeps no record: `history.keep_days` is 0".to_owned();
-                refused(Code::Unimplemented, error, "set it to a number of days, and restart the managers")
+                rpc::refused(
+                    Code::Unimplemented,
+                    error,
+                    "set it to a number of days, and restart the managers",
+                )
             }
         })
     }
@@ -292,7 +296,10 @@ impl<T> OnceJoined<T> {
 
     pub fn get(&self) -> Result<&T, Status> {
         self.0.get().ok_or_else(|| {
-            Status::unavailable("this manager is not a member of a cluster yet; retry in a few seconds")
+            rpc::status(
+                Code::Unavailable,
+                Reason::from("this manager is not a member of a cluster yet").and(reasons::retry_soon()),
+            )
         })
     }
 }
@@ -327,18 +334,20 @@ pub fn failure(reply: ApiReply) -> Status {
             RefusalCause::Erased.mark(Status::unavailable(erased.to_string()))
         }
         ApiReply::Refused(refusal) => Status::failed_precondition(refusal.to_string()),
-        ApiReply::WrongCredentials => Status::unauthenticated("the user name or the password is wrong"),
-        ApiReply::TooManyAttempts => RefusalCause::Attempts.mark(Status::resource_exhausted(
-            "too many wrong passwords from this address; wait for a minute",
-        )),
+        ApiReply::WrongCredentials => rpc::status(Code::Unauthenticated, reasons::login_wrong_of_phone()),
+        ApiReply::TooManyAttempts => {
+            RefusalCause::Attempts.mark(rpc::status(Code::ResourceExhausted, reasons::wrong_passwords()))
+        }
         ApiReply::Denied(reason) if reason.is_empty() => {
             Status::permission_denied("the account may not do this")
         }
-        ApiReply::Denied(reason) if catalogue::BadChange::is_suspension(&reason) => {
-            RefusalCause::Suspended.mark(Status::permission_denied(reason))
+        ApiReply::Denied(reason) if reason.has(ClauseCode::suspended) => {
+            RefusalCause::Suspended.mark(rpc::status(Code::PermissionDenied, reason))
         }
-        ApiReply::Denied(reason) => Status::permission_denied(reason),
-        ApiReply::Unavailable(cause) => Status::unavailable(format!("{cause}; nothing was changed")),
+        ApiReply::Denied(reason) => rpc::status(Code::PermissionDenied, reason),
+        ApiReply::Unavailable(cause) => {
+            rpc::status(Code::Unavailable, cause.reason().and("nothing was changed"))
+        }
         ApiReply::NeedsLevel(level) => RefusalCause::needs_level(level.number()),
         ApiReply::Short(bound) => Status::resource_exhausted(format!(
             "this manager is short of {bound}: it stores no new state, but existing state can be changed and removed"
@@ -348,9 +357,4 @@ pub fn failure(reply: ApiReply) -> Status {
         }
         _ => Status::internal("the reply belongs to another request"),
     }
-}
-
-/// Refuses a call. `hint`: the remedy.
-pub fn refused(code: Code, error: String, hint: &'static str) -> Status {
-    Status::with_details(code, error, Bytes::from_static(hint.as_bytes()))
 }

@@ -36,9 +36,7 @@ impl Egress {
     /// Refuses a request of the API during a hold.
     pub fn check(&self) -> Result<(), Status> {
         match self.hold() {
-            Some(hold) => {
-                Err(Status::with_details(Code::FailedPrecondition, hold.reason(), hold.remedy().into()))
-            }
+            Some(hold) => Err(rpc::refused(Code::FailedPrecondition, hold.reason(), hold.remedy())),
             None => Ok(()),
         }
     }

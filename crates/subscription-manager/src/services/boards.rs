@@ -16,6 +16,7 @@ use presence::position::Position;
 use presence_agent::api::{ApiRequest, BoardAdmission, BoardReader, Glance};
 use presence_agent::shard::WatcherStatus;
 use proto::v1::{self, Tile};
+use reasons::Reason;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_stream::wrappers::ReceiverStream;
@@ -91,7 +92,7 @@ pub async fn open(
         named_at: None,
     };
     if content == Content::States {
-        let program = codec::program(request.program).map_err(Status::invalid_argument)?;
+        let program = codec::program(request.program).map_err(rpc::invalid)?;
         board.authorise().await?;
         board.marks.count_as_program(&program, &api.demux.slots(), api.limits().followers).map_err(full)?;
     } else {
@@ -142,9 +143,9 @@ impl Content {
         };
         let count = request.presentities.len();
         if count > max {
-            return Err(Status::invalid_argument(format!(
-                "the board has {count} people; the limit is {max}"
-            )));
+            return Err(rpc::invalid(
+                Reason::from(format!("the board has {count} people")).and(reasons::limit(&max)),
+            ));
         }
         Ok(content)
     }
@@ -160,7 +161,7 @@ fn places(
     let mut rejected = Vec::new();
     for (number, text) in (0..).zip(&request.presentities) {
         let after = request.after.get(number as usize).filter(|_| content == Content::States);
-        let after = codec::position(after.map_or("", String::as_str)).map_err(Status::invalid_argument)?;
+        let after = codec::position(after.map_or("", String::as_str)).map_err(rpc::invalid)?;
         match addresses::presentity(text, domains) {
             Ok(address) => {
                 let watch = BoardAdmission {
@@ -170,7 +171,7 @@ fn places(
                 };
                 places.push(Place { number, address, after, watch, sent: None });
             }
-            Err(reason) if content == Content::States => return Err(Status::invalid_argument(reason)),
+            Err(reason) if content == Content::States => return Err(rpc::invalid(reason)),
             Err(_) => rejected.push(blank_tile(number, WatcherStatus::Rejected)),
         }
     }

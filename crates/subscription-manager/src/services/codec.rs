@@ -22,6 +22,7 @@ use presence_agent::feature_code::{FeatureCode, SOURCE};
 use presence_agent::jobs::forward_at_pbx;
 use prost::Message as _;
 use proto::v1;
+use reasons::Reason;
 
 use crate::groups::addresses::presentity;
 use crate::wire::calls::present_call;
@@ -30,9 +31,6 @@ use crate::wire::calls::present_call;
 const MAX_PROGRAM: usize = 128;
 /// The longest field of credentials, in bytes.
 const MAX_CREDENTIAL: usize = 512;
-
-/// The reason why a request is invalid, and what would be valid.
-pub type Invalid = String;
 
 /// `sources` and `domain` are those of the called user.
 pub fn call_decision(decision: Decision, sources: &[LiveSource], domain: &str) -> v1::CallDecision {
@@ -89,7 +87,7 @@ pub fn set_source(
     request: v1::PublishRequest,
     write: Write,
     domains: &[String],
-) -> Result<SetSource, Invalid> {
+) -> Result<SetSource, Reason> {
     let presentity = presentity(&request.presentity, domains)?;
     let credentials = credentials(request.credentials)?;
     let contacts = request.contacts.iter().map(|contact| (contact.uri.as_str(), contact.priority));
@@ -99,13 +97,14 @@ pub fn set_source(
         name => Some(status(name)?),
     };
     if request.note.len() > MAX_NOTE {
-        return Err(format!("the note has {} bytes; the limit is {MAX_NOTE}", request.note.len()));
+        return Err(reasons::long_note(&request.note.len()).and(reasons::limit(&MAX_NOTE)));
     }
     if request.expires > MAX_EXPIRES {
         return Err(format!(
             "`expires` is {} seconds, which is more than a year; give the remaining seconds, not a Unix time",
             request.expires
-        ));
+        )
+        .into());
     }
     let note = Some(request.note).filter(|note| !note.is_empty());
     let voice_messages = request.mailbox.map(|v1::Mailbox { new, old }| (new, old));
@@ -113,10 +112,10 @@ pub fn set_source(
     Ok(SetSource { presentity, source: source(request.source)?, state, credentials, write })
 }
 
-fn status(name: &str) -> Result<Status, Invalid> {
+fn status(name: &str) -> Result<Status, Reason> {
     Status::parse(name).ok_or_else(|| {
         let names: Vec<_> = Status::names().collect();
-        format!("the status {name:?} is unknown; use one of {}", names.join(", "))
+        format!("the status {name:?} is unknown; use one of {}", names.join(", ")).into()
     })
 }
 
@@ -126,7 +125,7 @@ pub fn dial(
     write: Write,
     feature_code: &str,
     domains: &[String],
-) -> Result<(Status, SetSource), Invalid> {
+) -> Result<(Status, SetSource), Reason> {
     let presentity = presentity(&request.account, domains)?;
     let dialled = FeatureCode::parse(feature_code, &request.code, &request.digit);
     let dialled = dialled.ok_or_else(|| match feature_code {
@@ -136,7 +135,7 @@ pub fn dial(
     let FeatureCode { status, note } = dialled.map_err(|error| error.to_string())?;
     let note = Some(request.note).filter(|note| !note.is_empty()).or(note);
     if note.as_ref().is_some_and(|note| note.len() > MAX_NOTE) {
-        return Err(format!("the note is longer than {MAX_NOTE} bytes"));
+        return Err(format!("the note is longer than {MAX_NOTE} bytes").into());
     }
     let state = Some(SourceState { status: Some(status), note, ..SourceState::default() });
     let source = SOURCE.to_owned();
@@ -147,7 +146,7 @@ pub fn remove_source(
     request: v1::RemoveRequest,
     write: Write,
     domains: &[String],
-) -> Result<SetSource, Invalid> {
+) -> Result<SetSource, Reason> {
     let presentity = presentity(&request.presentity, domains)?;
     let credentials = credentials(request.credentials)?;
     // The publications of a phone can be removed too.
@@ -155,35 +154,35 @@ pub fn remove_source(
     Ok(SetSource { presentity, source, state: None, credentials, write })
 }
 
-fn credentials(credentials: Option<v1::Credentials>) -> Result<Option<ProgramCredentials>, Invalid> {
+fn credentials(credentials: Option<v1::Credentials>) -> Result<Option<ProgramCredentials>, Reason> {
     let Some(v1::Credentials { username, realm, password, source }) = credentials else { return Ok(None) };
     let is_short = [&username, &realm, &password, &source].iter().all(|text| text.len() <= MAX_CREDENTIAL);
     match is_short && !username.is_empty() && !realm.is_empty() {
         true => Ok(Some(ProgramCredentials { username, realm, password, source })),
         false => Err(format!(
             "credentials need a username and a realm, and each field has at most {MAX_CREDENTIAL} bytes"
-        )),
+        )
+        .into()),
     }
 }
 
 /// Parses a position in the form "index.offset"; `None` for an empty text.
-pub fn position(text: &str) -> Result<Option<Position>, Invalid> {
+pub fn position(text: &str) -> Result<Option<Position>, Reason> {
     if text.is_empty() {
         return Ok(None);
     }
     let position = Position::parse(text);
     position
         .map(Some)
-        .ok_or_else(|| format!("{text:?} is not a position; use one from a response, such as 120.3"))
+        .ok_or_else(|| format!("{text:?} is not a position; use one from a response, such as 120.3").into())
 }
 
-fn source(name: String) -> Result<String, Invalid> {
+fn source(name: String) -> Result<String, Reason> {
     if is_source_name(&name) {
         Ok(name)
     } else {
         Err(format!(
-            "the name of a source needs 1 to {MAX_SOURCE} bytes without control characters, and must not start with \"phone \""
-        ))
+            "the name of a source needs 1 to {MAX_SOURCE} bytes without control characters, and must not start with \"phone \"").into())
     }
 }
 
@@ -243,12 +242,13 @@ fn contacts(document: &[u8]) -> Vec<v1::Contact> {
 }
 
 /// Checks the address of a following program.
-pub fn program(program: String) -> Result<String, Invalid> {
+pub fn program(program: String) -> Result<String, Reason> {
     let valid = program.len() <= MAX_PROGRAM && !program.chars().any(char::is_control);
     if valid {
         Ok(program)
     } else {
-        Err(format!("the address of a program has at most {MAX_PROGRAM} bytes, without control characters"))
+        Err(format!("the address of a program has at most {MAX_PROGRAM} bytes, without control characters")
+            .into())
     }
 }
 
@@ -411,7 +411,7 @@ mod tests {
         }
     }
 
-    fn published(status: &str, contacts: &[(&str, u32)]) -> Result<SourceState, Invalid> {
+    fn published(status: &str, contacts: &[(&str, u32)]) -> Result<SourceState, Reason> {
         let contact =
             |(uri, priority): &(&str, u32)| v1::Contact { uri: (*uri).to_owned(), priority: *priority };
         let request = v1::PublishRequest {
@@ -471,10 +471,10 @@ mod tests {
 
         let refused = set_source(request, Write::internal(), &["lab.test".to_owned()]).unwrap_err();
 
-        assert!(refused.contains("`expires` is 1798135200 seconds"), "{refused}");
+        assert!(refused.to_string().contains("`expires` is 1798135200 seconds"), "{refused}");
     }
 
-    fn dialled(code: &str, digit: &str) -> Result<(Status, SetSource), Invalid> {
+    fn dialled(code: &str, digit: &str) -> Result<(Status, SetSource), Reason> {
         let request = v1::DialRequest {
             account: "sip:alice@lab.test".into(),
             code: code.into(),
@@ -499,7 +499,7 @@ mod tests {
 
     #[test]
     fn a_wrong_code_or_digit_is_refused_with_the_valid_ones() {
-        assert!(dialled("*99", "5").unwrap_err().contains("*48"));
-        assert!(dialled("*48", "9").unwrap_err().contains("5 do not disturb"));
+        assert!(dialled("*99", "5").unwrap_err().to_string().contains("*48"));
+        assert!(dialled("*48", "9").unwrap_err().to_string().contains("5 do not disturb"));
     }
 }

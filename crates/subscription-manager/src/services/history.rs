@@ -36,7 +36,7 @@ pub struct HistoryService {
 impl HistoryService {
     /// Returns the latest changes of a presentity, from memory and from disk.
     pub(crate) async fn read(&self, request: HistoryRequest) -> Result<HistoryResponse, Status> {
-        let after = codec::position(&request.after).map_err(Status::invalid_argument)?.unwrap_or_default();
+        let after = codec::position(&request.after).map_err(rpc::invalid)?.unwrap_or_default();
         let limit = if request.limit == 0 { LATEST } else { MAX_CHANGES.min(request.limit as usize) };
         let (key, group) = self.link.key(&request.presentity).await?;
         let span = codec::span(

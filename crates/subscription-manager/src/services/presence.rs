@@ -39,20 +39,20 @@ impl Presence for PresenceService {
     async fn publish(&self, request: Request<PublishRequest>) -> Result<Response<PublishResponse>, Status> {
         let write = checked_write(&self.link, &request)?;
         let change = codec::set_source(request.into_inner(), write, &self.link.api()?.domains()?);
-        self.change(change.map_err(Status::invalid_argument)?).await
+        self.change(change.map_err(rpc::invalid)?).await
     }
 
     async fn remove(&self, request: Request<RemoveRequest>) -> Result<Response<PublishResponse>, Status> {
         let write = checked_write(&self.link, &request)?;
         let change = codec::remove_source(request.into_inner(), write, &self.link.api()?.domains()?);
-        self.change(change.map_err(Status::invalid_argument)?).await
+        self.change(change.map_err(rpc::invalid)?).await
     }
 
     async fn dial(&self, request: Request<DialRequest>) -> Result<Response<DialResponse>, Status> {
         let domains = &self.link.api()?.domains()?;
         let write = checked_write(&self.link, &request)?;
         let dialled = codec::dial(request.into_inner(), write, &self.feature_code, domains);
-        let (status, change) = dialled.map_err(Status::invalid_argument)?;
+        let (status, change) = dialled.map_err(rpc::invalid)?;
         let position = self.change(change).await?.into_inner().position;
         Ok(Response::new(DialResponse { status: status.name().to_owned(), position }))
     }
@@ -132,8 +132,7 @@ impl Presence for PresenceService {
         let ((mut document, position), owner) = match stored.await {
             // Pages ask this about each person, and the lost group may have reported its lists before.
             Err(error) if is_list && api.demux.is_of_lost_group(&error) => {
-                let owner =
-                    addresses::owner(&presentity, &api.domains()?).map_err(Status::invalid_argument)?;
+                let owner = addresses::owner(&presentity, &api.domains()?).map_err(rpc::invalid)?;
                 let is_stored = self.link.catalogue().all_lists().await?.contains(&owner);
                 (!is_stored).then(|| (Default::default(), owner)).ok_or(error)?
             }
@@ -159,8 +158,7 @@ impl Presence for PresenceService {
             Status::invalid_argument(format!("{event:?} has no watchers besides the presentity itself"))
         })?;
         // A watcher may belong to a domain that is not served here.
-        let watcher =
-            PresentityKey::read(&watcher).map_err(|bad| Status::invalid_argument(bad.to_string()))?;
+        let watcher = PresentityKey::read(&watcher).map_err(|bad| rpc::invalid(bad.reason()))?;
         let watcher = self.link.resolve(watcher).await?.main;
         let (presentity, group) = self.link.key(&presentity).await?;
         let mut explained = call!(
@@ -236,7 +234,7 @@ impl PresenceService {
         let (kind, AddressUser { main: key, addresses, .. }, own) = self.kind(&presentity, &name).await?;
         let document =
             kind.check(document, &document_kinds::DocumentSubject { key: &key, addresses: &addresses });
-        let mut document = document.map_err(|bad| Status::invalid_argument(bad.to_string()))?;
+        let mut document = document.map_err(|bad| rpc::invalid(bad.reason()))?;
         if kind == DocumentKind::CallRules
             && let Ok(rules) = CallRules::parse(&document)
         {
@@ -246,7 +244,7 @@ impl PresenceService {
                 return Err(Status::invalid_argument(BadRules::TooLarge(document.len()).to_string()));
             }
         }
-        let replaces = codec::position(&replaces).map_err(Status::invalid_argument)?.unwrap_or_default();
+        let replaces = codec::position(&replaces).map_err(rpc::invalid)?.unwrap_or_default();
 
         let change = SetDocument { key: key.clone(), kind, document: document.clone(), replaces, write };
         let position = done(documents::store(&self.link, own, change).await?)?;
@@ -259,10 +257,8 @@ impl PresenceService {
     /// Returns the kind of document that a client names, its owner, and the group of the owner.
     async fn kind(&self, owner: &str, name: &str) -> Result<(DocumentKind, AddressUser, GroupId), Status> {
         let api = self.link.api()?;
-        let owner = self
-            .link
-            .resolve(addresses::owner(owner, &api.domains()?).map_err(Status::invalid_argument)?)
-            .await?;
+        let owner =
+            self.link.resolve(addresses::owner(owner, &api.domains()?).map_err(rpc::invalid)?).await?;
         let kind = DocumentKind::of_public(name).map_err(|bad| Status::invalid_argument(bad.to_string()))?;
         let group = documents::group_of(api, &owner.main, kind);
         Ok((kind, owner, group))

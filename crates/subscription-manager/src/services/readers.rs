@@ -15,11 +15,12 @@ use presence_agent::api::{ApiReply, ApiRequest, LogIn, Write};
 use presence_agent::shard::WatcherStatus;
 use prost::Message as _;
 use proto::v1;
+use reasons::Reason;
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use rpc::ReplyStream;
 use rpc::v1::readers_server::Readers;
 use sip::Secret;
-use tonic::{Request, Response, Status};
+use tonic::{Code, Request, Response, Status};
 
 use crate::groups::addresses;
 use crate::groups::api_link::{ApiLink, failure};
@@ -64,7 +65,7 @@ impl ReadersService {
         let api = self.link.api()?;
         let v1::LogInRequest { authorization, method, realm, source } = request;
         if !api.domains()?.contains(&realm) {
-            return Err(Status::invalid_argument(format!("the domain {realm:?} is not served here")));
+            return Err(rpc::invalid(reasons::not_served(&format_args!("{realm:?}"))));
         }
         let request = LogIn { authorization, method, realm, source, is_of_session };
         self.link.call(api.home(), ApiRequest::LogIn(request)).await
@@ -115,7 +116,7 @@ impl Readers for ReadersService {
 
     async fn resolve(&self, request: Request<v1::ResolveRequest>) -> Answer<v1::ResolveResponse> {
         let address = addresses::presentity(&request.get_ref().address, &self.link.api()?.domains()?);
-        let resolved = self.link.resolve(address.map_err(Status::invalid_argument)?).await?;
+        let resolved = self.link.resolve(address.map_err(rpc::invalid)?).await?;
         Ok(Response::new(v1::ResolveResponse {
             main: resolved.main.uri(),
             is_account: resolved.is_account,
@@ -134,10 +135,10 @@ impl Readers for ReadersService {
     async fn view(&self, request: Request<v1::ViewRequest>) -> Answer<v1::ViewResponse> {
         let v1::ViewRequest { watcher, presentities, colleague_of } = request.into_inner();
         if presentities.len() > MAX_PLACES {
-            return Err(Status::invalid_argument(format!(
-                "the request has {} presentities; the limit is {MAX_PLACES}",
-                presentities.len()
-            )));
+            return Err(rpc::invalid(
+                Reason::from(format!("the request has {} presentities", presentities.len()))
+                    .and(reasons::limit(&MAX_PLACES)),
+            ));
         }
         let user = if colleague_of.is_empty() { watcher } else { String::new() };
         let views = &ReaderViews::of(&self.link, Some(v1::BoardReader { user, colleague_of })).await?;
@@ -243,7 +244,7 @@ fn view(granted: WatcherStatus, state: Option<v1::PresentityState>) -> v1::View 
 }
 
 fn has_ended() -> Status {
-    Status::unauthenticated("the session has ended; log in again")
+    rpc::status(Code::Unauthenticated, reasons::session_ended())
 }
 
 fn session_id(bytes: &[u8]) -> Result<u128, Status> {

@@ -11,6 +11,7 @@ use presence::time::Timestamp;
 use presence_agent::shard::{CommandRefusal, HistoryEntry, Level, SourceEvent, WatcherStatus};
 use presence_agent::{Bound, api};
 use proto::v1;
+use reasons::Reason;
 use sip::control::VouchFlaw;
 
 use super::WireFault;
@@ -77,7 +78,7 @@ required!(api::Write, v1::WireWrite);
 required!(api::BoardReader, v1::WireReader);
 required!(api::BoardAdmission, v1::WireAdmission);
 
-oneof! { api::ApiReply, v1::WireApiReply, v1::wire_api_reply::Kind {
+variants! { api::ApiReply, v1::wire_api_reply::Kind {
     Done(position) = Done(position),
     CatalogueAt(version) = CatalogueAt(version),
     Refused(refusal) = Refused(refusal),
@@ -112,6 +113,27 @@ oneof! { api::ApiReply, v1::WireApiReply, v1::wire_api_reply::Kind {
 } to_wire {
     Self::Subscriptions(_) => return Err(WireFault::Unsendable("a read of flows")),
 }}
+
+required!(api::ApiReply, v1::wire_api_reply::Kind);
+convert!(Reason, String, |reason| reason.to_string(), |sentence| sentence.into());
+// The clauses of a denial stand beside the `oneof`, because a manager of 0.5.0 could not read a new variant.
+convert!(
+    api::ApiReply,
+    v1::WireApiReply,
+    |reply| {
+        let denied_clauses = match reply {
+            api::ApiReply::Denied(reason) => proto::clauses_of(reason),
+            _ => Vec::new(),
+        };
+        v1::WireApiReply { kind: WireForm::to_wire(reply)?, denied_clauses }
+    },
+    |wire| match wire.kind {
+        Some(v1::wire_api_reply::Kind::Denied(sentence)) => {
+            api::ApiReply::Denied(proto::reason_of(&sentence, wire.denied_clauses))
+        }
+        kind => Self::from_wire(kind)?,
+    }
+);
 
 oneof! { CommandRefusal, v1::WireRefusal, v1::wire_refusal::Kind {
     UnknownSubscription = UnknownSubscription(()),

@@ -183,7 +183,7 @@ convert!(SubscriptionId, u64, |id| id.0, |number| SubscriptionId(number));
 convert!(PresentityKey, String, |key| key.as_str().to_owned(), |text| PresentityKey::restored(&text));
 convert!(ForwardTarget, String, |target| target.to_string(), |text| text
     .parse()
-    .map_err(WireFault::Invalid)?);
+    .map_err(WireFault::invalid)?);
 convert!(&'static Package, String, |package| package.name.to_owned(), |name| {
     package::find(&name).ok_or(WireFault::Unknown("event package"))?
 });

@@ -85,6 +85,14 @@ fn messages_from_a_replica_arrive_unchanged() {
 }
 
 #[test]
+fn a_denial_arrives_with_its_clauses() {
+    let denied = ApiReply::Denied(reasons::forbidden(&"0043").and("plain"));
+    let message = FromReplica::Answer(NUMBER, Ok(RoutedAnswer::Api(denied.into())));
+
+    assert_same(&sent_from_replica(message.clone()), &message);
+}
+
+#[test]
 fn admissions_and_their_refusals_arrive_unchanged() {
     let presentity = PresentityKey::restored("alice@lab.test");
     let write = Write { admitted_at: Some(0), ..Write::internal() };

@@ -91,6 +91,33 @@ pub enum HttpError {
     Damaged,
 }
 
+/// Where a request failed, as far as that changes the remedy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FailedStage {
+    /// The HTTP proxy opened no tunnel.
+    Proxy,
+    /// The connection was closed before the answer was complete, so the request may have taken effect.
+    Answer,
+    Other,
+}
+
+impl HttpError {
+    pub fn stage(&self) -> FailedStage {
+        let first: &dyn std::error::Error = self;
+        for cause in std::iter::successors(Some(first), |cause| cause.source()) {
+            // `source` of an I/O error skips the error that it wraps.
+            let wrapped = cause.downcast_ref().and_then(std::io::Error::get_ref);
+            if wrapped.is_some_and(|inner| inner.is::<proxy::TunnelFailure>()) {
+                return FailedStage::Proxy;
+            }
+            if cause.downcast_ref().is_some_and(hyper::Error::is_incomplete_message) {
+                return FailedStage::Answer;
+            }
+        }
+        FailedStage::Other
+    }
+}
+
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 #[derive(Clone)]

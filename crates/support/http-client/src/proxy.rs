@@ -74,7 +74,8 @@ impl HttpProxy {
     }
 
     async fn tunnel(&self, target: &str) -> io::Result<TcpStream> {
-        let failed = |error: io::Error| io::Error::new(error.kind(), format!("the proxy fails: {error}"));
+        let failed =
+            |error: io::Error| io::Error::new(error.kind(), TunnelFailure(format!("fails: {error}")));
         let mut request = format!("CONNECT {target} HTTP/1.1\r\nHost: {target}\r\nUser-Agent: {PRODUCT}\r\n");
         if let Some(credentials) = &self.credentials {
             request.push_str(&format!("Proxy-Authorization: {credentials}\r\n"));
@@ -89,9 +90,14 @@ impl HttpProxy {
             403 | 405 => "; it must permit CONNECT to this host and port",
             _ => "",
         };
-        Err(io::Error::other(format!("the proxy answers {status} to CONNECT {target}{remedy}")))
+        Err(io::Error::other(TunnelFailure(format!("answers {status} to CONNECT {target}{remedy}"))))
     }
 }
+
+/// Marks an I/O error as the proxy's.
+#[derive(Debug, thiserror::Error)]
+#[error("the proxy {0}")]
+pub(crate) struct TunnelFailure(String);
 
 /// Reads the head of the final response byte by byte, because what follows it belongs to the tunnel.
 async fn read_status(socket: &mut TcpStream) -> io::Result<StatusCode> {

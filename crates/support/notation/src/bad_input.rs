@@ -1,36 +1,43 @@
 //! Why a text is refused.
 
 use address::BadAddress;
+use reasons::{Predicate, Reason};
 
 /// Characters of a value that an error quotes.
 const QUOTED: usize = 80;
 
 /// A text that is not understood, or that has two meanings. The message names the value, the reason and the remedy.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{value} {reason}; {remedy}")]
+#[error("{}", self.reason())]
 pub struct BadInput {
     /// In quotes.
     value: String,
-    /// Begins with a verb: "is ambiguous".
-    pub reason: String,
-    pub remedy: String,
+    predicate: Predicate,
+    pub remedy: Reason,
 }
 
 impl BadInput {
-    pub fn new(text: &str, reason: impl Into<String>, remedy: impl Into<String>) -> BadInput {
-        BadInput { value: quoted(text.trim()), reason: reason.into(), remedy: remedy.into() }
+    pub fn new(text: &str, predicate: impl Into<Predicate>, remedy: impl Into<Reason>) -> BadInput {
+        BadInput { value: quoted(text.trim()), predicate: predicate.into(), remedy: remedy.into() }
     }
 
     pub(crate) fn of_address(text: &str, bad: &BadAddress) -> BadInput {
-        const REASON: &str = "is not an address: ";
-        let fault = bad.fault();
-        let flaw = fault.rsplit(REASON).next().unwrap_or_default();
-        BadInput::new(text, format!("{REASON}{flaw}"), bad.remedy())
+        BadInput::new(text, bad.predicate(), bad.remedy())
     }
 
     /// Returns the value and the reason.
-    pub fn fault(&self) -> String {
-        format!("{} {}", self.value, self.reason)
+    pub fn fault(&self) -> Reason {
+        self.fault_of(&self.value)
+    }
+
+    /// The same with other words for the value, which may be a secret.
+    pub fn fault_of(&self, subject: &str) -> Reason {
+        self.predicate.clone().about(&subject)
+    }
+
+    /// Returns the value, the reason and the remedy.
+    pub fn reason(&self) -> Reason {
+        self.fault().and(self.remedy.clone())
     }
 }
 

@@ -1,10 +1,10 @@
 //! Reads a length of time: a number in the unit of its place, numbers with units (`1h 30min`), `01:30:00` or ISO 8601 (`PT1H30M`).
 
+use reasons::Predicate;
+
 use crate::BadInput;
 use crate::digits::{is_blank, is_digits};
 
-const EXAMPLE: &str = "write for example 90s, 15min, 1h 30min or 7d";
-const NO_DURATION: &str = "is not a duration";
 const TOO_LONG: &str = "is too long";
 /// Larger floats do not represent all integers.
 const LARGEST: f64 = 9_007_199_254_740_991.0;
@@ -36,12 +36,12 @@ pub fn duration(text: &str, unit: TimeUnit) -> Result<u64, BadInput> {
     if text.strip_suffix('M').is_some_and(|number| is_digits(number.trim_end())) {
         return Err(BadInput::new(
             text,
-            "is ambiguous: it may be minutes or months",
+            reasons::ambiguous().because("it may be minutes or months"),
             "write min or d as the unit",
         ));
     }
-    let milliseconds =
-        milliseconds(&text.to_lowercase()).map_err(|reason| BadInput::new(text, reason, EXAMPLE))?;
+    let bad = |flaw| BadInput::new(text, flaw, reasons::examples(&"90s, 15min, 1h 30min", &"7d"));
+    let milliseconds = milliseconds(&text.to_lowercase()).map_err(bad)?;
     match milliseconds.is_multiple_of(length) {
         true => Ok(milliseconds / length),
         // Rounding would give 0, which as a time to keep data deletes the data. The writer of `12m` meant months.
@@ -65,9 +65,9 @@ pub fn whole_number(text: &str) -> Option<u64> {
     text.parse().ok().or_else(|| text.parse().ok().filter(is_whole).map(|number| number as u64))
 }
 
-fn milliseconds(text: &str) -> Result<u64, &'static str> {
+fn milliseconds(text: &str) -> Result<u64, Predicate> {
     if text.starts_with('-') {
-        return Err("is negative");
+        return Err("is negative".into());
     }
     if let Some(iso) = text.strip_prefix('p') {
         let (days, time) = iso.split_once('t').unwrap_or((iso, ""));
@@ -76,36 +76,35 @@ fn milliseconds(text: &str) -> Result<u64, &'static str> {
     }
     match text.split(':').collect::<Vec<_>>()[..] {
         [_] => with_units(text),
-        [first, second] if is_digits(first) && is_digits(second) => {
-            Err("is ambiguous: it may be hours and minutes, minutes and seconds, or a time of day")
-        }
+        [first, second] if is_digits(first) && is_digits(second) => Err(reasons::ambiguous()
+            .because("it may be hours and minutes, minutes and seconds, or a time of day")),
         [hours, minutes, seconds] if [hours, minutes, seconds].into_iter().all(is_digits) => {
             with_units(&format!("{hours}h{minutes}m{seconds}s"))
         }
-        _ => Err(NO_DURATION),
+        _ => Err(reasons::duration()),
     }
 }
 
-fn with_units(text: &str) -> Result<u64, &'static str> {
+fn with_units(text: &str) -> Result<u64, Predicate> {
     let (mut rest, mut sum) = (text, 0_u64);
     loop {
         let (number, behind) = split_while(rest, |character| matches!(character, '0'..='9' | '.' | ','));
         let (unit, behind) = split_while(behind.trim_start_matches(is_blank), char::is_alphabetic);
         let (whole, fraction) = number.split_once(['.', ',']).unwrap_or((number, "0"));
         if !is_digits(whole) || !is_digits(fraction) || fraction.len() > 6 {
-            return Err(NO_DURATION);
+            return Err(reasons::duration());
         }
         if fraction.len() == 3 && whole != "0" {
-            return Err("is ambiguous: its point or comma may separate thousands or decimals");
+            return Err(reasons::ambiguous().because("its point or comma may separate thousands or decimals"));
         }
         if unit.is_empty() && !behind.is_empty() {
-            return Err(NO_DURATION);
+            return Err(reasons::duration());
         }
         let scale = 10_u64.pow(fraction.len() as u32);
         let scaled: u64 = [whole, fraction].concat().parse().map_err(|_| TOO_LONG)?;
         let scaled = scaled.checked_mul(length_of(unit)?).ok_or(TOO_LONG)?;
         if !scaled.is_multiple_of(scale) {
-            return Err("has a part of a millisecond");
+            return Err("has a part of a millisecond".into());
         }
         sum = sum.checked_add(scaled / scale).ok_or(TOO_LONG)?;
         rest = behind.trim_start_matches(|character| is_blank(character) || matches!(character, ',' | '.'));
@@ -117,7 +116,7 @@ fn with_units(text: &str) -> Result<u64, &'static str> {
 }
 
 /// Returns the milliseconds of a unit.
-fn length_of(unit: &str) -> Result<u64, &'static str> {
+fn length_of(unit: &str) -> Result<u64, Predicate> {
     Ok(match unit {
         "ms" | "msec" | "millisecond" | "milliseconds" => 1,
         "s" | "sec" | "secs" | "second" | "seconds" => SECOND,
@@ -126,10 +125,10 @@ fn length_of(unit: &str) -> Result<u64, &'static str> {
         "d" | "day" | "days" => DAY,
         "w" | "week" | "weeks" => 7 * DAY,
         "mo" | "month" | "months" | "y" | "year" | "years" => {
-            return Err("is ambiguous: months and years differ in length");
+            return Err(reasons::ambiguous().because("months and years differ in length"));
         }
-        "" => return Err("has a fraction or a last number without a unit"),
-        _ => return Err("has a unit that is none of ms, s, min, h, d and w"),
+        "" => return Err("has a fraction or a last number without a unit".into()),
+        _ => return Err("has a unit that is none of ms, s, min, h, d and w".into()),
     })
 }
 
@@ -182,7 +181,7 @@ mod tests {
         ] {
             let bad = duration(text, TimeUnit::Seconds).unwrap_err();
 
-            assert!(bad.reason.contains(reason), "{bad}");
+            assert!(bad.fault_of("").to_string().contains(reason), "{bad}");
         }
     }
 }

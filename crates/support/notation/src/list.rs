@@ -55,7 +55,8 @@ pub fn parties(text: &str) -> Result<Vec<ListedParty<'_>>, BadInput> {
             && !item.starts_with(['"', '“'])
             && new.first().is_some_and(|one| !one.name.is_empty())
         {
-            let reason = "is ambiguous: the word before its comma may be a user or a part of its name";
+            let reason =
+                reasons::ambiguous().because("the word before its comma may be a user or a part of its name");
             return Err(BadInput::new(
                 item,
                 reason,
@@ -77,24 +78,23 @@ pub fn without_display_name(text: &str) -> &str {
 impl ListedParty<'_> {
     /// Returns the addresses of a party that names single users. A name or a number is a user of `domain`.
     pub fn users(&self, domain: &str) -> Result<Vec<PresentityKey>, BadInput> {
-        let refuse = |reason: &str, remedy: &str| Err(BadInput::new(self.text, reason, remedy));
+        let refuse = |reason, remedy| Err(BadInput::new(self.text, reason, remedy));
         match &self.party {
             Party::Address(address) => Ok(vec![address.clone()]),
             Party::Range(range) if range.count() > MAX_RANGE => {
-                refuse(&format!("has more than {MAX_RANGE} numbers"), "write a shorter range")
+                refuse(reasons::long_range(&MAX_RANGE), reasons::shorter_range())
             }
             Party::Range(range) => range.numbers().map(|number| user_in(&number, domain)).collect(),
             Party::Number(number) if number.starts_with('+') && number.len() <= "+999".len() => {
-                refuse("is a country code without a number", "write the number in quotes, or without spaces")
+                refuse(reasons::only_country(), reasons::no_spaces())
             }
             Party::Number(number) if !self.is_numbered_name() => Ok(vec![user_in(number, domain)?]),
-            Party::Pattern(pattern) if pattern.is_of_digits() => refuse(
-                "is a pattern, and only single users can be named here",
-                "write a range such as 100..199",
-            ),
+            Party::Pattern(pattern) if pattern.is_of_digits() => {
+                refuse(reasons::pattern_here(), reasons::range_like())
+            }
             Party::Number(_) | Party::Name(_) | Party::Pattern(_) => Ok(vec![user_in(self.text, domain)?]),
             Party::Everybody | Party::Domain(_) => {
-                refuse("has a wildcard, and only single users can be named here", "write their addresses")
+                refuse(reasons::wildcard_here(), reasons::their_addresses())
             }
         }
     }
@@ -119,8 +119,8 @@ impl ListedParty<'_> {
             _ => return None,
         };
         let user = self.users(domain).ok()?.pop()?;
-        let reason = format!("is ambiguous: it may be {meaning}, and no account of this name is known");
-        let remedy = format!("write {spelling} for that, or {} for one user", user.uri());
+        let reason = reasons::ambiguous().because(reasons::doubt(&meaning));
+        let remedy = reasons::write_doubted(&spelling, &user.uri());
         Some(Doubt { refusal: BadInput::new(text, reason, remedy), user, is_likely })
     }
 
@@ -135,7 +135,7 @@ fn read_item<'t>(item: &'t str, found: &mut Vec<ListedParty<'t>>) -> Result<(), 
     let (name, text) = named(item).unwrap_or(("", item));
     // Mail programs repeat the address as the name.
     if name.contains('@') && !item.starts_with(['"', '“']) && !text.ends_with(name) {
-        let reason = "is ambiguous: it may be two addresses, or a display name with an @";
+        let reason = reasons::ambiguous().because("it may be two addresses, or a display name with an @");
         return Err(BadInput::new(item, reason, "write a comma between addresses, or the name in quotes"));
     }
     let words = || text.split(is_blank).filter(|word| !word.is_empty());
@@ -214,7 +214,7 @@ mod tests {
         for text in
             ["+431234500..599", "+43 1 234 500-599", "+43 1 234-0..99", "101..105@x", "100-199@x", "1XX@x"]
         {
-            assert!(parties(text).unwrap_err().reason.contains("range"), "{text}");
+            assert!(parties(text).unwrap_err().fault_of("").to_string().contains("range"), "{text}");
         }
         for (text, read) in
             [("+43 1 500 .. +43 1 599", "+431500..+431599"), ("sip:100-199@x", "sip:100-199@x")]
@@ -251,7 +251,7 @@ mod tests {
             );
         }
         for text in ["Miller, Bob <b@x>", "a@x Bob <b@x>"] {
-            assert!(parties(text).unwrap_err().reason.contains("ambiguous"), "{text}");
+            assert!(parties(text).unwrap_err().fault_of("").to_string().contains("ambiguous"), "{text}");
         }
     }
 

@@ -11,7 +11,7 @@ use crate::BadInput;
 use crate::digits::{is_blank, is_digits};
 use crate::tokens::{self, DAY, Flaw, Token, Tokens};
 
-const EXAMPLE: &str = "write for example 2026-03-01, 2026-03-01T08:00:00Z or 2026-03-01 08:00 Europe/Vienna";
+const EXAMPLES: [&str; 2] = ["2026-03-01, 2026-03-01T08:00:00Z", "2026-03-01 08:00 Europe/Vienna"];
 /// The offsets that zones have, in seconds. Another one is usually the end of a span, as in `08:00-17:00`.
 const OFFSETS: RangeInclusive<i32> = -12 * 3600..=14 * 3600;
 const NO_OFFSET: &str = "ends with a second time, or with an offset that no zone has";
@@ -26,7 +26,8 @@ pub enum DayEdge {
 
 /// Reads a moment. One after the end of the calendar is [`Timestamp::MAX`].
 pub fn moment(text: &str, edge: DayEdge) -> Result<Timestamp, BadInput> {
-    read(text.trim_matches(is_blank), edge).map_err(|flaw| flaw.of(text, EXAMPLE))
+    read(text.trim_matches(is_blank), edge)
+        .map_err(|flaw| flaw.of(text, reasons::examples(&EXAMPLES[0], &EXAMPLES[1])))
 }
 
 /// Reads a time of day such as `17:30`, and returns the minutes from midnight.
@@ -37,7 +38,7 @@ pub fn minute_of_day(text: &str) -> Result<u16, BadInput> {
         let clock = rest.clock()?.filter(|_| rest.0.is_empty());
         Ok(clock.ok_or("is not a time of day")?.minute % DAY)
     };
-    read().map_err(|flaw| flaw.of(text, "write for example 17:30"))
+    read().map_err(|flaw| flaw.of(text, reasons::example(&"17:30")))
 }
 
 fn read(text: &str, edge: DayEdge) -> Result<Timestamp, Flaw> {
@@ -61,7 +62,7 @@ fn read(text: &str, edge: DayEdge) -> Result<Timestamp, Flaw> {
     let at = zone.to_ambiguous_timestamp(local);
     // In some zones the clocks change at midnight, and the day has a begin nevertheless.
     if at.is_ambiguous() && local.time() != Time::MIN {
-        let reason = "is ambiguous: the clocks of that zone skip or repeat this time";
+        let reason = reasons::ambiguous().because("the clocks of that zone skip or repeat this time");
         return Err(Flaw::new(reason, "write an offset such as +01:00 instead of the zone"));
     }
     Ok(at.compatible().unwrap_or(if local.year() < 0 { Timestamp::MIN } else { Timestamp::MAX }))
@@ -169,7 +170,7 @@ mod tests {
         ] {
             let bad = moment(text, DayEdge::Begin).unwrap_err();
 
-            assert!(bad.reason.contains(reason), "{bad}");
+            assert!(bad.fault_of("").to_string().contains(reason), "{bad}");
         }
     }
 }

@@ -11,32 +11,29 @@ pub fn number(text: &str) -> Result<Option<String>, BadInput> {
     let cell = text.strip_prefix('\'').unwrap_or(text);
     let cell = cell.strip_suffix(".0").filter(|whole| is_digits(whole)).unwrap_or(cell);
     if has_exponent(cell) {
-        let remedy = "format the cell as text, and write the number again";
-        return Err(BadInput::new(text, "is a number whose last digits a spreadsheet has dropped", remedy));
+        let remedy = reasons::cell_as_text();
+        return Err(BadInput::new(text, reasons::dropped_digits(), remedy));
     }
     let Some(number) = normalise_number(cell) else { return Ok(None) };
     if let Some((country, area)) =
         cell.split_once("(0").filter(|(country, area)| is_country(country) && !area.starts_with(')'))
     {
-        let remedy =
-            format!("write {country}({area} without the 0, or {number} if the 0 is dialled from abroad too");
-        return Err(BadInput::new(text, "has a 0 after its country code", remedy));
+        let remedy = reasons::drop_zero(&format_args!("{country}({area}"), &number);
+        return Err(BadInput::new(text, reasons::trunk_zero(), remedy));
     }
     if NumberRange::read(cell)?.is_some() {
-        let remedy = format!("write one number, without separators if it is {number}");
-        return Err(BadInput::new(text, "is a range of numbers", remedy));
+        let remedy = reasons::no_separators(&number);
+        return Err(BadInput::new(text, reasons::range(), remedy));
     }
     let groups = cell.split(|character| character == '/' || is_blank(character));
     let groups: Vec<_> = groups.filter(|group| !group.is_empty()).collect();
     if groups.last().is_some_and(|last| matches!(NumberRange::read(last), Ok(Some(_)))) {
-        let remedy =
-            format!("write {number} for one number, or both numbers of a range in full with .. between them");
-        return Err(BadInput::new(text, "is ambiguous: it may be one number or a range", remedy));
+        let remedy = reasons::write_range(&number);
+        return Err(BadInput::new(text, reasons::ambiguous().because(reasons::number_or_range()), remedy));
     }
     if may_be_several(&groups) {
-        let remedy =
-            format!("write {number} for one number, or {} where a list is allowed", groups.join(", "));
-        return Err(BadInput::new(text, "is ambiguous: it may be one number or several", remedy));
+        let remedy = reasons::write_list(&number, &groups.join(", "));
+        return Err(BadInput::new(text, reasons::ambiguous().because(reasons::one_or_several()), remedy));
     }
     Ok(Some(number))
 }
@@ -67,7 +64,11 @@ mod tests {
     #[test]
     fn an_area_code_with_its_zero_after_a_country_code_is_refused() {
         assert!(
-            number("+49 (030) 123456").unwrap_err().remedy.starts_with("write +49 (30) 123456 without the 0")
+            number("+49 (030) 123456")
+                .unwrap_err()
+                .remedy
+                .to_string()
+                .starts_with("write +49 (30) 123456 without the 0")
         );
         assert_eq!(number("(030) 123456").unwrap().as_deref(), Some("030123456"));
     }
@@ -125,7 +126,7 @@ mod tests {
             ("101-110", "one number or a range"),
             ("4.3123E+10", "spreadsheet"),
         ] {
-            assert!(number(typed).unwrap_err().reason.contains(reason), "{typed}");
+            assert!(number(typed).unwrap_err().fault_of("").to_string().contains(reason), "{typed}");
         }
     }
 }

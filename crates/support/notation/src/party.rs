@@ -3,6 +3,7 @@
 use std::fmt;
 
 use address::PresentityKey;
+use reasons::Reason;
 
 use crate::digits::{is_blank, is_digits, is_separator};
 use crate::number::number;
@@ -31,7 +32,7 @@ impl Party {
         }
         if let Some(uri) = without_scheme(text, &["tel"]) {
             let number = crate::normalise_number(uri.split(';').next().unwrap_or_default());
-            let bad = || BadInput::new(text, "is not a tel URI", "write for example tel:+43123456");
+            let bad = || BadInput::new(text, reasons::no_tel(), reasons::example(&"tel:+43123456"));
             return number.map(Party::Number).ok_or_else(bad);
         }
         if text.starts_with('_') {
@@ -47,8 +48,8 @@ impl Party {
             return pattern(text, &format!("_{prefix}!"));
         }
         if lacks_underscore(text) {
-            let remedy = "write _ before a pattern, as in _1XX, or a number with digits only";
-            return Err(BadInput::new(text, "looks like a pattern", remedy));
+            let remedy = reasons::pattern_or_digits();
+            return Err(BadInput::new(text, reasons::like_pattern(), remedy));
         }
         if let Some(number) = number(text)? {
             return Ok(Party::Number(number));
@@ -86,7 +87,7 @@ fn with_domain(text: &str) -> Result<Party, BadInput> {
     }
     // The name of a user may contain an @, as in `user@isp@example.com`, so this would pass for the user `a@` in `a@@b`.
     if text.contains("@@") {
-        return Err(BadInput::new(text, "has @ twice in a row", "write for example alice@example.com"));
+        return Err(BadInput::new(text, reasons::double_at(), reasons::example(&"alice@example.com")));
     }
     let address = address(text)?;
     let user = address.user();
@@ -96,8 +97,8 @@ fn with_domain(text: &str) -> Result<Party, BadInput> {
     if user.contains('*') && !is_feature_code(&user) || is_pattern {
         Err(wildcard(text))
     } else if (is_range || lacks_underscore(&user)) && without_scheme(text, SIP_SCHEMES).is_none() {
-        let remedy = format!("write a range without the domain, or {} for one user", address.uri());
-        Err(BadInput::new(text, "is ambiguous: it may be one user, or a range or pattern", remedy))
+        let remedy = reasons::range_without_domain(&address.uri());
+        Err(BadInput::new(text, reasons::ambiguous().because(reasons::user_or_range()), remedy))
     } else {
         Ok(Party::Address(address))
     }
@@ -109,15 +110,11 @@ fn address(text: &str) -> Result<PresentityKey, BadInput> {
 
 fn domain(text: &str, name: &str) -> Result<Party, BadInput> {
     if name.contains('*') || name.starts_with('.') {
-        return Err(BadInput::new(
-            text,
-            "has a wildcard in its domain",
-            "write each domain, as *@example.com",
-        ));
+        return Err(BadInput::new(text, reasons::wildcard_domain(), reasons::each_domain()));
     }
     let address =
         PresentityKey::read(&format!("user@{name}")).ok().filter(|address| address.user() == "user");
-    let bad = || BadInput::new(text, "has no valid domain", "write for example *@example.com");
+    let bad = || BadInput::new(text, reasons::no_domain(), reasons::example(&"*@example.com"));
     address.map(|address| Party::Domain(address.domain().to_owned())).ok_or_else(bad)
 }
 
@@ -125,20 +122,13 @@ fn pattern(text: &str, pattern: &str) -> Result<Party, BadInput> {
     let has_wildcard = |word: &str| word.contains(['X', 'Z', 'N', 'x']);
     let mut after_wildcard = pattern.split(is_blank).skip_while(|word| !has_wildcard(word)).skip(1);
     if after_wildcard.any(|word| word.starts_with(|first: char| first.is_ascii_digit())) {
-        let remedy = "write one pattern without spaces, or commas between several";
-        return Err(BadInput::new(text, "is ambiguous: it may be one pattern or several", remedy));
+        let remedy = reasons::one_pattern();
+        return Err(BadInput::new(text, reasons::ambiguous().because(reasons::several_patterns()), remedy));
     }
     if prefix_of(&pattern[1..]).is_some() {
-        return Err(BadInput::new(
-            text,
-            "ends with *, which a pattern takes as a key",
-            "write ! instead, or [*]",
-        ));
+        return Err(BadInput::new(text, reasons::pattern_star(), reasons::write_star()));
     }
-    Pattern::parse(pattern).map(Party::Pattern).map_err(|error| {
-        let (reason, remedy) = error.split_once("; ").unwrap_or((error, "write for example _2XX"));
-        BadInput::new(text, reason, remedy)
-    })
+    Pattern::read(pattern).map(Party::Pattern).map_err(|flaw| flaw.of(text, Reason::default()))
 }
 
 /// Recognises the codes that are users at some PBXs: `*97`, and FreeSWITCH's keys such as `park+*5901`.
@@ -169,8 +159,8 @@ fn lacks_underscore(text: &str) -> bool {
 }
 
 fn wildcard(text: &str) -> BadInput {
-    let remedy = "write *@example.com for a domain, or a pattern such as _1XX without a domain";
-    BadInput::new(text, "has a wildcard in a part of an address", remedy)
+    let remedy = reasons::domain_or_pattern();
+    BadInput::new(text, reasons::wildcard_part(), remedy)
 }
 
 impl fmt::Display for Party {
@@ -239,7 +229,7 @@ mod tests {
         ] {
             let bad = Party::read(text).unwrap_err();
 
-            assert!(bad.reason.contains(reason), "{bad}");
+            assert!(bad.fault_of("").to_string().contains(reason), "{bad}");
         }
     }
 }

@@ -16,7 +16,11 @@
 use std::iter::Peekable;
 use std::str::Chars;
 
+use reasons::Predicate;
+
+use crate::BadInput;
 use crate::digits::is_separator;
+use crate::tokens::Flaw;
 
 /// The maximum number of characters that a pattern describes, without the rest that `.` and `!` match.
 const PLACES: usize = 64;
@@ -45,9 +49,15 @@ enum Rest {
 }
 
 impl Pattern {
-    /// Parses a pattern with its underscore. The error is the reason and the remedy.
-    pub fn parse(text: &str) -> Result<Pattern, &'static str> {
-        let body = text.strip_prefix('_').ok_or("does not begin with _; write _ before a pattern")?;
+    /// Parses a pattern with its underscore.
+    pub fn parse(text: &str) -> Result<Pattern, BadInput> {
+        Pattern::read(text).map_err(|flaw| flaw.of(text, reasons::example(&"_2XX")))
+    }
+
+    pub(crate) fn read(text: &str) -> Result<Pattern, Flaw> {
+        let body = text
+            .strip_prefix('_')
+            .ok_or_else(|| Flaw::new("does not begin with _".into(), "write _ before a pattern"))?;
         let mut pattern = Pattern { text: "_".to_owned(), places: Vec::new(), rest: Rest::Nothing };
         let mut characters = body.chars().peekable();
         while let Some(character) = characters.next() {
@@ -55,9 +65,7 @@ impl Pattern {
                 continue;
             }
             if pattern.rest != Rest::Nothing {
-                return Err(
-                    "has characters after . or !, which end a pattern; remove them, or write [.] or [!]",
-                );
+                return Err(flaw(reasons::pattern_end(), "remove them, or write [.] or [!]"));
             }
             pattern.text.push(character);
             match character {
@@ -71,9 +79,11 @@ impl Pattern {
             }
         }
         match pattern.places.len() {
-            0 if pattern.rest == Rest::Nothing => Err("is empty; write for example _2XX"),
+            0 if pattern.rest == Rest::Nothing => {
+                Err(flaw(reasons::pattern_empty(), "write for example _2XX"))
+            }
             0..=PLACES => Ok(pattern),
-            _ => Err("describes more than 64 characters; end it earlier with . or !"),
+            _ => Err(flaw(reasons::pattern_long(), "end it earlier with . or !")),
         }
     }
 
@@ -102,7 +112,7 @@ impl Pattern {
 
 impl Set {
     /// Parses the characters after `[`, and appends them to `text` with the `]`.
-    fn parse(characters: &mut Peekable<Chars<'_>>, text: &mut String) -> Result<Set, &'static str> {
+    fn parse(characters: &mut Peekable<Chars<'_>>, text: &mut String) -> Result<Set, Flaw> {
         let mut set = Set(0);
         while let Some(first) = next_of_set(characters, text)? {
             let mut ahead = characters.clone();
@@ -116,13 +126,17 @@ impl Set {
             };
             set.0 |= Set::range(first.min(last), first.max(last))?.0;
         }
-        if set.0 == 0 { Err("has empty brackets; write the digits in them, as [1-5]") } else { Ok(set) }
+        if set.0 == 0 {
+            Err(flaw(reasons::empty_brackets(), "write the digits in them, as [1-5]"))
+        } else {
+            Ok(set)
+        }
     }
 
-    fn range(first: char, last: char) -> Result<Set, &'static str> {
+    fn range(first: char, last: char) -> Result<Set, Flaw> {
         let is_legal = |character: char| character.is_ascii_graphic() || character == ' ';
         if !is_legal(first) || !is_legal(last) {
-            return Err("has characters that no number has; write digits, X, Z, N, [1-5], . and !");
+            return Err(flaw(reasons::pattern_characters(), "write digits, X, Z, N, [1-5], . and !"));
         }
         Ok(Set((u32::from(first)..=u32::from(last)).fold(0, |set, character| set | 1 << character)))
     }
@@ -141,18 +155,20 @@ impl Set {
     }
 }
 
+/// The API has the remedy apart from the fault, but the language files have both in the text of the fault.
+fn flaw(fault: Predicate, remedy: &str) -> Flaw {
+    Flaw::new(fault, reasons::pattern_remedy(&remedy))
+}
+
 /// Returns the next character of a set without its `\`; `None` at the `]`.
-fn next_of_set(
-    characters: &mut Peekable<Chars<'_>>,
-    text: &mut String,
-) -> Result<Option<char>, &'static str> {
-    const OPEN: &str = "has [ without ]; write for example [1-5]";
-    let first = characters.next().ok_or(OPEN)?;
+fn next_of_set(characters: &mut Peekable<Chars<'_>>, text: &mut String) -> Result<Option<char>, Flaw> {
+    let open = || Flaw::new(reasons::open_bracket(), reasons::example(&"[1-5]"));
+    let first = characters.next().ok_or_else(open)?;
     text.push(first);
     match first {
         ']' => Ok(None),
         '\\' => {
-            let escaped = characters.next().ok_or(OPEN)?;
+            let escaped = characters.next().ok_or_else(open)?;
             text.push(escaped);
             Ok(Some(escaped))
         }
@@ -244,7 +260,7 @@ mod tests {
             ("_1\u{7}", "no number has"),
             (&format!("_{}", "X".repeat(65)), "more than 64"),
         ] {
-            let error = Pattern::parse(pattern).unwrap_err();
+            let error = Pattern::parse(pattern).unwrap_err().to_string();
 
             assert!(error.contains(reason), "{pattern}: {error}");
             assert!(error.contains(';'), "{pattern}: without a remedy");

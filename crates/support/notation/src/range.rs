@@ -27,12 +27,8 @@ impl NumberRange {
         let numbers = spelled.and_then(|_| normalise_number(first).zip(normalise_number(last)));
         let (first, last) = numbers.as_ref().map_or((first, last), |(first, last)| (first, last));
         let bad = || {
-            let reason = "is a range whose last number is not the higher one, or has another length";
-            BadInput::new(
-                text,
-                reason,
-                "write both numbers in full, as in 101..110, and one range for each length",
-            )
+            let reason = reasons::bad_range();
+            BadInput::new(text, reason, reasons::full_range())
         };
         let (sign, first, last) = match (first.strip_prefix('+'), last.strip_prefix('+')) {
             (Some(first), Some(last)) => ("+", first, last),
@@ -53,10 +49,12 @@ impl NumberRange {
         if !is_ordered || first.starts_with('0') || !is_block && !is_related && range.digits > 3 {
             return Ok(None);
         }
-        let remedy = || format!("write {first}{last} for one number, or {range} for the range");
+        let remedy = || reasons::write_number_or_range(&format_args!("{first}{last}"), &range);
         match is_block {
             true => Ok(Some(range)),
-            false => Err(BadInput::new(text, "is ambiguous: it may be one number or a range", remedy())),
+            false => {
+                Err(BadInput::new(text, reasons::ambiguous().because(reasons::number_or_range()), remedy()))
+            }
         }
     }
 

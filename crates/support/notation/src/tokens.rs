@@ -1,6 +1,7 @@
 //! Splits a text about time into tokens, and reads its dates, days of the week and times of day.
 
 use jiff::civil::Date;
+use reasons::{Predicate, Reason};
 
 use self::Token::{Mark, Number, Word};
 use crate::digits::{is_blank, is_dash};
@@ -23,7 +24,6 @@ const MONTHS: [&str; 12] = [
     "november",
     "december",
 ];
-const NO_YEAR: &str = "has a date without a year of four digits";
 
 #[derive(Debug)]
 pub enum Token {
@@ -52,8 +52,8 @@ pub struct Clock {
 
 /// The reason of a refusal, and its remedy if an example is not enough.
 pub struct Flaw {
-    reason: String,
-    remedy: Option<String>,
+    reason: Predicate,
+    remedy: Option<Reason>,
 }
 
 impl Tokens<'_> {
@@ -81,14 +81,16 @@ impl Tokens<'_> {
                 rest @ ..,
             ] if mark == same => {
                 if one != other && *one.max(other) <= 12 {
-                    let remedy =
-                        format!("write {year:04}-{other:02}-{one:02} or {year:04}-{one:02}-{other:02}");
-                    return Err(Flaw::new("is ambiguous: the day or the month may come first", remedy));
+                    let remedy = reasons::write_either(
+                        &format_args!("{year:04}-{other:02}-{one:02}"),
+                        &format_args!("{year:04}-{one:02}-{other:02}"),
+                    );
+                    return Err(Flaw::new(reasons::ambiguous().because(reasons::day_or_month()), remedy));
                 }
                 ((*year, *one.min(other), *one.max(other)), rest)
             }
             [Number(..), Mark('.'), Number(..), Mark('.'), ..] | [Number(..), Mark('/'), Number(..), ..] => {
-                return Err(NO_YEAR.into());
+                return Err(reasons::no_year().into());
             }
             _ => match self.date_with_name()? {
                 Some(parts) => (parts, self.0),
@@ -99,7 +101,7 @@ impl Tokens<'_> {
         let small = |number: u32| i8::try_from(number).unwrap_or_default();
         // Four digits fit.
         let date = Date::new(year as i16, small(month), small(day));
-        date.map(Some).map_err(|_| "has a date that is in no calendar".into())
+        date.map(Some).map_err(|_| reasons::no_date().into())
     }
 
     /// Reads a day of the week by its name or the first letters of it. Monday is 0.
@@ -135,11 +137,11 @@ impl Tokens<'_> {
         self.take_word(&["h"]);
         let (half, is_on_dial) = (self.half(), (1..=12).contains(hour));
         if half.is_some() && !is_on_dial {
-            return Err("has an hour that is not from 1 to 12 before am or pm".into());
+            return Err(reasons::am_hour().into());
         }
         let time = half.map_or(*hour, |first_hour| hour % 12 + first_hour) * 60 + minute.unwrap_or(0);
         if minute >= Some(60) || second >= 60 || time * 60 + second > u32::from(DAY) * 60 {
-            return Err("has a time that is not from 00:00 to 24:00".into());
+            return Err(reasons::bad_time().into());
         }
         let is_padded = *digits == 2 && (*hour < 10 || minute.is_some());
         let is_either_half = is_on_dial && half.is_none() && !is_padded;
@@ -162,14 +164,10 @@ impl Tokens<'_> {
     /// Returns the flaw of a text whose next token has no meaning at its place.
     pub fn unexpected(&self) -> Flaw {
         let reason = match self.0.first() {
-            Some(Word(word)) => {
-                format!("has the word {}, which is not an English day or month", quoted(word))
-            }
-            Some(Number(number, digits)) => {
-                format!("has {number:0digits$}, which is neither a date nor a time")
-            }
-            Some(Mark(mark)) => format!("has {:?} where a date, a day or a time must be", mark.to_string()),
-            None => "is empty".to_owned(),
+            Some(Word(word)) => reasons::unknown_word(&quoted(word)),
+            Some(Number(number, digits)) => reasons::stray_number(&format_args!("{number:0digits$}")),
+            Some(Mark(mark)) => reasons::stray_sign(&format_args!("{:?}", mark.to_string())),
+            None => "is empty".into(),
         };
         Flaw { reason, remedy: None }
     }
@@ -179,9 +177,9 @@ impl Tokens<'_> {
         let mut rest = *self;
         let day = rest.day_of_month();
         let Some(month) = rest.month() else { return Ok(None) };
-        let day = day.or_else(|| rest.day_of_month()).ok_or("has a month without a day")?;
+        let day = day.or_else(|| rest.day_of_month()).ok_or(reasons::only_month())?;
         rest.take(',');
-        let [Number(year, 4), behind @ ..] = rest.0 else { return Err(NO_YEAR.into()) };
+        let [Number(year, 4), behind @ ..] = rest.0 else { return Err(reasons::no_year().into()) };
         self.0 = behind;
         Ok(Some((*year, month, day)))
     }
@@ -224,18 +222,18 @@ impl Tokens<'_> {
 }
 
 impl Flaw {
-    pub fn new(reason: &str, remedy: impl Into<String>) -> Flaw {
-        Flaw { reason: reason.to_owned(), remedy: Some(remedy.into()) }
+    pub fn new(reason: Predicate, remedy: impl Into<Reason>) -> Flaw {
+        Flaw { reason, remedy: Some(remedy.into()) }
     }
 
-    pub fn of(self, text: &str, example: &str) -> BadInput {
-        BadInput::new(text, self.reason, self.remedy.unwrap_or_else(|| example.to_owned()))
+    pub fn of(self, text: &str, example: Reason) -> BadInput {
+        BadInput::new(text, self.reason, self.remedy.unwrap_or(example))
     }
 }
 
-impl From<&str> for Flaw {
-    fn from(reason: &str) -> Flaw {
-        Flaw { reason: reason.to_owned(), remedy: None }
+impl<P: Into<Predicate>> From<P> for Flaw {
+    fn from(reason: P) -> Flaw {
+        Flaw { reason: reason.into(), remedy: None }
     }
 }
 
@@ -256,7 +254,7 @@ pub fn split(text: &str) -> Result<Vec<Token>, Flaw> {
             _ if is_dash(first) => tokens.push(Mark('-')),
             _ if first.is_ascii_digit() => {
                 let number = token.parse().ok().filter(|_| token.len() <= 10);
-                tokens.push(Number(number.ok_or("has a number that is too large")?, token.len()));
+                tokens.push(Number(number.ok_or(reasons::large_number())?, token.len()));
             }
             "from" | "on" | "at" | "every" => {}
             "to" | "until" | "till" | "through" | "thru" => tokens.push(Mark('-')),

@@ -13,11 +13,12 @@ use std::num::IntErrorKind;
 use std::time::Duration;
 
 use notation::{BadInput, TimeUnit};
+use reasons::ClauseCode;
 use serde::de::value::StringDeserializer;
 use serde::de::{DeserializeSeed, Deserializer, Error, IntoDeserializer, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, forward_to_deserialize_any};
 
-use crate::problem::{Problem, REST, Step, ValueOrigin, quotable};
+use crate::problem::{Problem, ProblemKind, REST, Step, ValueOrigin, quotable};
 use crate::value::{Table, Value, ValueSyntax, unquoted};
 
 const BYTES: &str = "_bytes";
@@ -170,7 +171,12 @@ impl<'de> Deserializer<'de> for Value {
             ValueSyntax::Text(text) | ValueSyntax::Unquoted(text) => unquoted::text(text),
             other => {
                 let reason = format!("{} stands where a word is needed", other.name());
-                return Err(Problem::new(reason).at(&self.origin));
+                let kind = if matches!(other, ValueSyntax::Table(_)) {
+                    ProblemKind::TableFound
+                } else {
+                    ProblemKind::Other
+                };
+                return Err(Problem::of_kind(kind, reason, String::new()).at(&self.origin));
             }
         };
         let known = variants.iter().find(|known| known.eq_ignore_ascii_case(&text));
@@ -322,7 +328,9 @@ fn convert_units(value: &mut Value, read: impl Fn(&str) -> Result<u64, BadInput>
     if whole_number(&text).is_err() {
         let number = read(&text).map_err(|bad| {
             let shown = quotable(&text).map_or("the text here".to_owned(), |text| format!("{text:?}"));
-            Problem::new(format!("{shown} {}: {}", bad.reason, bad.remedy)).at(&value.origin)
+            let kind =
+                if bad.remedy.has(ClauseCode::examples) { ProblemKind::Units } else { ProblemKind::Other };
+            Problem::of_kind(kind, bad.fault_of(&shown).to_string(), bad.remedy.to_string()).at(&value.origin)
         })?;
         value.kind = ValueSyntax::Unquoted(number.to_string());
     }

@@ -9,7 +9,7 @@ use std::borrow::Cow;
 
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 
-use crate::problem::Problem;
+use crate::problem::{Problem, ProblemKind};
 
 /// The text of a file. Its lines end with a line feed, perhaps behind a carriage return.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,8 +62,9 @@ fn windows_1252(bytes: &[u8]) -> Result<Cow<'_, str>, Problem> {
     let text = whole(WINDOWS_1252, bytes).filter(|text| !is_partly_utf_8 && is_western(text));
     text.ok_or_else(|| {
         let valid = bytes.utf8_chunks().next().map_or(0, |chunk| chunk.valid().len());
-        let reason = "a letter here is not in UTF-8 and can be read in several ways: save the file as UTF-8";
-        Problem::new(reason).on_line(line(bytes, valid))
+        let reason = "a letter here is not in UTF-8 and can be read in several ways";
+        Problem::of_kind(ProblemKind::Encoding, reason.to_owned(), "save the file as UTF-8".to_owned())
+            .on_line(line(bytes, valid))
     })
 }
 

@@ -28,6 +28,6 @@ pub use encoding::{Decoded, decode};
 pub use file::{Lines, parse, toml};
 pub use home::in_home;
 pub use problem::ValueOrigin;
-pub use problem::{Problem, closest};
+pub use problem::{Problem, ProblemKind, closest};
 pub use template::{Template, percent_encode};
 pub use value::{Table, Value, ValueSyntax};

@@ -26,12 +26,26 @@ pub(crate) enum Step {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Reason {
-    Text(String),
+    /// The remedy is empty if there is none, or if `fault` has it.
+    Text { kind: ProblemKind, fault: String, remedy: String },
     /// A key that none of the `known` ones equals.
-    UnknownKey {
-        found: String,
-        known: Vec<&'static str>,
-    },
+    UnknownKey { found: String, known: Vec<&'static str> },
+}
+
+/// The problems for which a caller that knows the setting has a better remedy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ProblemKind {
+    /// A table stands where a single value or a list is needed.
+    TableFound,
+    TableNeeded,
+    /// Something else than a text stands where an address with a port is needed.
+    AddressNeeded,
+    MissingField,
+    /// The text is no duration.
+    Units,
+    /// The text of a file can be read in several encodings.
+    Encoding,
+    Other,
 }
 
 /// The name of the field that gets the keys which its struct does not know.
@@ -44,7 +58,19 @@ const MAX_LISTED: usize = 16;
 
 impl Problem {
     pub fn new(reason: impl Into<String>) -> Problem {
-        Problem { origin: None, steps: Vec::new(), reason: Reason::Text(reason.into()) }
+        Problem::of_kind(ProblemKind::Other, reason.into(), String::new())
+    }
+
+    pub(crate) fn of_kind(kind: ProblemKind, fault: String, remedy: String) -> Problem {
+        Problem { origin: None, steps: Vec::new(), reason: Reason::Text { kind, fault, remedy } }
+    }
+
+    /// Returns the kind, and the message without its remedy.
+    pub fn kind_and_fault(&self) -> (ProblemKind, &str) {
+        match &self.reason {
+            Reason::Text { kind, fault, .. } => (*kind, fault),
+            Reason::UnknownKey { .. } => (ProblemKind::Other, ""),
+        }
     }
 
     /// Formats the message with its place: the variable or flag, or the file, the line and the key.
@@ -67,13 +93,13 @@ impl Problem {
     pub fn unknown_key(&self) -> Option<(&str, &[&'static str])> {
         match &self.reason {
             Reason::UnknownKey { found, known } => Some((found, known)),
-            Reason::Text(_) => None,
+            Reason::Text { .. } => None,
         }
     }
 
     /// Returns a problem at the same place with another reason.
     pub fn with_reason(&self, reason: String) -> Problem {
-        Problem { reason: Reason::Text(reason), ..self.clone() }
+        Problem { reason: Problem::new(reason).reason, ..self.clone() }
     }
 
     /// Returns the keys of the path, the outermost first.
@@ -129,7 +155,8 @@ impl std::error::Error for Problem {}
 impl Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.reason {
-            Reason::Text(text) => f.write_str(text),
+            Reason::Text { fault, remedy, .. } if remedy.is_empty() => f.write_str(fault),
+            Reason::Text { fault, remedy, .. } => write!(f, "{fault}: {remedy}"),
             Reason::UnknownKey { found, known } => {
                 write!(f, "unknown field `{found}`: ")?;
                 match closest(found, known) {
@@ -154,19 +181,25 @@ impl Error for Problem {
     }
 
     fn invalid_type(found: Unexpected<'_>, expected: &dyn Expected) -> Problem {
+        let expected = needed(expected);
+        let kind = match found {
+            Unexpected::Map => ProblemKind::TableFound,
+            // Serde names the expected type only in words.
+            _ if expected == "socket address" => ProblemKind::AddressNeeded,
+            _ => ProblemKind::Other,
+        };
         let (found, remedy) = match found {
-            Unexpected::Bool(_) => ("true or false", ": put it in quotes"),
+            Unexpected::Bool(_) => ("true or false", "put it in quotes"),
             Unexpected::Signed(_) | Unexpected::Unsigned(_) | Unexpected::Float(_) => {
-                ("a number", ": put it in quotes")
+                ("a number", "put it in quotes")
             }
             Unexpected::Seq => ("a list", ""),
             Unexpected::Map => ("a table", ""),
             Unexpected::Unit => ("nothing", ""),
             _ => ("a text", ""),
         };
-        let expected = needed(expected);
         let remedy = if expected == "text" { remedy } else { "" };
-        Problem::new(format!("{found} stands where {expected} is needed{remedy}"))
+        Problem::of_kind(kind, format!("{found} stands where {expected} is needed"), remedy.to_owned())
     }
 
     fn invalid_value(found: Unexpected<'_>, expected: &dyn Expected) -> Problem {
@@ -189,7 +222,7 @@ impl Error for Problem {
     }
 
     fn missing_field(field: &'static str) -> Problem {
-        Problem::new(format!("missing field `{field}`: add it"))
+        Problem::of_kind(ProblemKind::MissingField, format!("missing field `{field}`"), "add it".to_owned())
     }
 }
 

@@ -5,7 +5,7 @@ pub mod unquoted;
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::problem::{Problem, Step, ValueOrigin};
+use crate::problem::{Problem, ProblemKind, Step, ValueOrigin};
 
 /// A value and where it stands.
 #[derive(Clone, PartialEq)]
@@ -110,10 +110,11 @@ impl Value {
     pub fn into_table(self) -> Result<Table, Problem> {
         match unquoted::table(self.kind, &self.origin) {
             ValueSyntax::Table(entries) => Ok(entries),
-            other => Err(Problem::new(format!(
-                "{} stands where a table is needed: write {{key = value}}",
-                other.name()
-            ))
+            other => Err(Problem::of_kind(
+                ProblemKind::TableNeeded,
+                format!("{} stands where a table is needed", other.name()),
+                "write {key = value}".to_owned(),
+            )
             .at(&self.origin)),
         }
     }

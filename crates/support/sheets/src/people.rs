@@ -68,10 +68,11 @@ pub struct BadSheet {
 pub fn people(bytes: &[u8], options: &SheetOptions) -> Result<PeopleSheet, BadSheet> {
     let content = match &options.encoding {
         Some(label) => Content::in_encoding(bytes, label)?,
-        None => Content::of(bytes).map_err(|problem| {
-            problem.with_reason(
-                problem.to_string().replace("save the file", "choose its encoding, or save the file"),
-            )
+        None => Content::of(bytes).map_err(|problem| match problem.kind_and_fault() {
+            (settings::ProblemKind::Encoding, fault) => {
+                problem.with_reason(format!("{fault}: choose its encoding, or save the file as UTF-8"))
+            }
+            _ => problem,
         })?,
     };
     let Table { columns: mut header, rows: mut later, unread } = table(&content, options)?;

@@ -153,7 +153,8 @@ impl Client {
         let mut response = self.open(call).await?;
         show_warning(&response);
         let (mut progress, mut written) = (Progress::of_output(), 0);
-        let broken = |error| Failure::Unreachable {
+        let broken = |error: HttpError| Failure::Unreachable {
+            stage: error.stage(),
             api: self.api().into(),
             reason: format!("the export is incomplete: {error}"),
         };
@@ -261,9 +262,11 @@ impl Client {
         match self.decoded::<json::Refusal>(response).await {
             Ok(refusal) => Failure::of_api(status.as_u16(), refusal),
             // A proxy in front of the API answers in its own format when the API does not answer.
-            Err(_) if status.is_server_error() => {
-                Failure::Unreachable { api: self.api().into(), reason: answered(status) }
-            }
+            Err(_) if status.is_server_error() => Failure::Unreachable {
+                api: self.api().into(),
+                reason: answered(status),
+                stage: http_client::FailedStage::Other,
+            },
             Err(_) => Failure::NotVedette { api: self.api().into(), reason: answered(status) },
         }
     }
@@ -288,7 +291,7 @@ impl Client {
             let api = self.api.origin().ascii_serialization();
             return Failure::Usage(format!("{api}: {error}; name the file of its CA with --api-ca"));
         }
-        Failure::Unreachable { api: self.api().into(), reason: error.to_string() }
+        Failure::Unreachable { api: self.api().into(), reason: error.to_string(), stage: error.stage() }
     }
 
     fn url(&self, path: &[&str]) -> Result<Url, Failure> {

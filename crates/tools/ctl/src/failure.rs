@@ -3,38 +3,34 @@
 use std::io;
 use std::process::ExitCode;
 
-use http_api::json::{ErrorCode, Refusal};
+use http_api::json::{ErrorCode, Refusal, RefusalClauses};
+use http_client::FailedStage;
+use reasons::ClauseCode;
 use serde_json::json;
 
 use super::table::{printable, printable_lines};
 
-/// The error for a path that the API lacks, from a release whose errors have no codes.
-pub const NO_SUCH_PATH: &str = "there is nothing at this path";
-/// The beginnings of errors and remedies in the terms of the API, and the remedies with commands.
-const REMEDIES: [(&str, &str); 9] = [
+/// The clauses whose refusal has a remedy in the terms of the API, and the remedies with commands.
+const REMEDIES: [(ClauseCode, &str); 8] = [
     (
-        "start the newer release there",
+        ClauseCode::start_newer_release,
         "start the newer release at these managers, or remove a lost one with `vedette ctl member remove`; then finish again",
     ),
-    ("`GET /v1/pbxs`", "`vedette ctl pbx` lists them"),
-    ("`GET /v1/connectors`", "`vedette ctl connectors` lists them"),
-    ("`GET /v1/tenants`", "`vedette ctl tenant` lists them"),
-    ("name that of the PBX with `domain`", "name that of the PBX with --domain"),
-    ("`upstream` is only for", "add --beside (in a file, leave the field out), or ask the operator"),
-    (
-        "the state of the cluster is for",
-        "`vedette ctl pbx` and `vedette ctl tenant` show the state of a tenant",
-    ),
-    ("`PUT /v1/calendars/", "`vedette ctl calendar set` sets one"),
-    ("`GET /v1/people?", "`vedette ctl people search` finds people, and `people add` adds a person"),
+    (ClauseCode::list_pbxs, "`vedette ctl pbx` lists them"),
+    (ClauseCode::list_connectors, "`vedette ctl connectors` lists them"),
+    (ClauseCode::list_tenants, "`vedette ctl tenant` lists them"),
+    (ClauseCode::name_pbx_domain, "name that of the PBX with --domain"),
+    (ClauseCode::operator_state, "`vedette ctl pbx` and `vedette ctl tenant` show the state of a tenant"),
+    (ClauseCode::put_calendar, "`vedette ctl calendar set` sets one"),
+    (ClauseCode::find_people, "`vedette ctl people search` finds people, and `people add` adds a person"),
 ];
 
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
     #[error("{0}")]
     Usage(String),
-    #[error("no server answers at {api} ({reason}): {}", remedy_for_no_answer(.api, .reason))]
-    Unreachable { api: String, reason: String },
+    #[error("no server answers at {api} ({reason}): {}", remedy_for_no_answer(.api, *.stage))]
+    Unreachable { api: String, reason: String, stage: FailedStage },
     #[error("the server at {api} is not Vedette's API ({reason}): set --api URL or VEDETTE_API to the API")]
     NotVedette { api: String, reason: String },
     #[error("refused ({status}): {}", printable(&explanation(*.status, .refusal)))]
@@ -58,15 +54,17 @@ pub enum Failure {
 impl Failure {
     /// Returns an error of the API in words for the user of a command.
     pub fn of_api(status: u16, mut refusal: Refusal) -> Failure {
-        if refusal.code == ErrorCode::UnknownRoute || refusal.error == NO_SUCH_PATH {
-            refusal.code = ErrorCode::UnknownRoute;
+        if refusal.code == ErrorCode::UnknownRoute {
             refusal.error =
                 "the role that serves this API runs an older release without support for this command".into();
             refusal.hint = "upgrade that role, then try again".into();
+            refusal.clauses = None;
         }
-        let begins_with = |words: &str| refusal.hint.starts_with(words) || refusal.error.starts_with(words);
-        if let Some((_, remedy)) = REMEDIES.iter().find(|(words, _)| begins_with(words)) {
-            refusal.hint = (*remedy).to_owned();
+        if let Some(clauses) = &mut refusal.clauses
+            && let Some(remedy) = remedy_with_command(clauses)
+        {
+            clauses.hint = remedy.into();
+            refusal.hint = remedy.to_owned();
         }
         Failure::Refused { status, refusal }
     }
@@ -128,6 +126,14 @@ impl Failure {
     }
 }
 
+fn remedy_with_command(RefusalClauses { error, hint }: &RefusalClauses) -> Option<&'static str> {
+    if error.argument(ClauseCode::operator_field, "field") == Some("upstream") {
+        return Some("add --beside (in a file, leave the field out), or ask the operator");
+    }
+    let found = REMEDIES.iter().find(|(code, _)| hint.has(*code) || error.has(*code));
+    found.map(|(_, remedy)| *remedy)
+}
+
 /// Names the request only for a failure of the server, whose operator can look it up.
 fn explanation(status: u16, Refusal { error, hint, request_id, .. }: &Refusal) -> String {
     if status < 500 || request_id.is_empty() {
@@ -136,10 +142,10 @@ fn explanation(status: u16, Refusal { error, hint, request_id, .. }: &Refusal) -
     format!("{error}; {hint} (request {request_id})")
 }
 
-fn remedy_for_no_answer(api: &str, reason: &str) -> &'static str {
-    if reason.contains("the proxy ") {
+fn remedy_for_no_answer(api: &str, stage: FailedStage) -> &'static str {
+    if stage == FailedStage::Proxy {
         "check --api-proxy"
-    } else if reason.contains("connection closed before message completed") {
+    } else if stage == FailedStage::Answer {
         "the command may have taken effect, so look before you repeat it; --api URL or VEDETTE_API names another server"
     } else if api == crate::API {
         "if this machine is part of a cluster, set --api URL or VEDETTE_API to a running API server, or ask the managers with \
@@ -171,13 +177,13 @@ mod tests {
     #[test]
     fn a_remedy_names_a_command_or_a_flag() {
         for (error, hint, remedy) in [
-            ("no PBX", "`GET /v1/pbxs` lists them", "`vedette ctl pbx`"),
-            ("`upstream` is only for a PBX that the operator enters", "leave it out", "--beside"),
+            ("no PBX".into(), reasons::list_pbxs(), "`vedette ctl pbx`"),
+            (reasons::operator_field(&"upstream"), "leave it out".into(), "--beside"),
         ] {
-            let code = ErrorCode::of_status(403);
-            let refusal = Refusal { code, error: error.into(), hint: hint.into(), ..Refusal::default() };
+            let clauses = Some(Box::new(RefusalClauses { error, hint }));
+            let refusal = Refusal { code: ErrorCode::of_status(403), clauses, ..Refusal::default() };
 
-            assert!(Failure::of_api(403, refusal).to_string().contains(remedy), "{error}");
+            assert!(Failure::of_api(403, refusal).to_string().contains(remedy), "{remedy}");
         }
     }
 }

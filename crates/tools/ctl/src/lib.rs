@@ -775,7 +775,9 @@ mod tests {
     fn a_new_cluster_is_advised_only_for_the_default_address() {
         let advises_up = |api: &str| {
             let api = Client::new(api).unwrap().api().to_owned();
-            Failure::Unreachable { api, reason: "refused".into() }.to_string().contains("vedette up")
+            Failure::Unreachable { api, reason: "refused".into(), stage: http_client::FailedStage::Other }
+                .to_string()
+                .contains("vedette up")
         };
 
         assert!(advises_up(API));

@@ -84,12 +84,11 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::failure::NO_SUCH_PATH;
 
     #[tokio::test]
     async fn a_server_that_cannot_look_names_up_gets_the_text_as_it_was_typed() {
         for (status, error) in
-            [(404, NO_SUCH_PATH), (501, "finish the upgrade"), (401, "no token"), (403, "no right")]
+            [(404, "unknown_route"), (501, "finish the upgrade"), (401, "no token"), (403, "no right")]
         {
             let client = refusing(status, error).await;
 
@@ -111,7 +110,10 @@ mod tests {
 
     async fn refusing(status: u16, error: &'static str) -> Client {
         let refusal = async move || {
-            (StatusCode::from_u16(status).unwrap(), Json(json!({ "error": error, "hint": "" })))
+            (
+                StatusCode::from_u16(status).unwrap(),
+                Json(json!({ "code": error, "error": error, "hint": "" })),
+            )
         };
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let client = Client::new(&format!("http://{}", listener.local_addr().unwrap())).unwrap();

@@ -1,6 +1,6 @@
 //! Names the right place of a key that stands in the wrong section, or whose parts are joined in the wrong way.
 
-use settings::{Problem, ValueOrigin};
+use settings::{Problem, ProblemKind, ValueOrigin};
 
 use super::table::{self, Preset, Setting, SettingKind};
 
@@ -21,7 +21,8 @@ fn unknown_suffix(problem: &Problem) -> Option<String> {
     let Some(ValueOrigin::Named(source)) = &problem.origin else { return None };
     let written = letters(source.strip_prefix("VEDETTE_")?);
     let meant = table::all().find(|setting| letters(setting.key) == written)?;
-    if meant.key == problem.key() || !problem.to_string().starts_with("a table stands") {
+    let (kind, _) = problem.kind_and_fault();
+    if meant.key == problem.key() || kind != ProblemKind::TableFound {
         return None;
     }
     let place = Place { key: meant.key.to_owned(), header: None };
@@ -33,18 +34,21 @@ fn with_example(problem: &Problem) -> Problem {
     let key = problem.key();
     let Some(setting) = table::all().find(|setting| setting.key == key) else { return problem.clone() };
     let (Preset::Default(example) | Preset::Needed(example)) = setting.preset else { return problem.clone() };
-    let text = problem.to_string();
-    let cause = text.split(": write ").next().unwrap_or_default();
-    let reason = if key.ends_with("_percent") {
-        format!("the value is no whole percentage: write a number from 0 to 100, such as {example}")
-    } else if key.ends_with("_days") && text.contains("write for example") {
-        format!("{cause}: write days or weeks, such as {example}d")
-    } else if key.starts_with("http.rate.") && text.contains("missing field") {
-        format!("{text}: set both fields; the default is {example}")
-    } else if text.ends_with("{key = value}") || text.ends_with("socket address is needed") {
-        format!("{cause}: write for example {example}")
-    } else {
-        return problem.clone();
+    let (kind, fault) = problem.kind_and_fault();
+    let reason = match kind {
+        _ if key.ends_with("_percent") => {
+            format!("the value is no whole percentage: write a number from 0 to 100, such as {example}")
+        }
+        ProblemKind::Units if key.ends_with("_days") => {
+            format!("{fault}: write days or weeks, such as {example}d")
+        }
+        ProblemKind::MissingField if key.starts_with("http.rate.") => {
+            format!("{problem}: set both fields; the default is {example}")
+        }
+        ProblemKind::TableNeeded | ProblemKind::AddressNeeded => {
+            format!("{fault}: write for example {example}")
+        }
+        _ => return problem.clone(),
     };
     problem.with_reason(reason)
 }

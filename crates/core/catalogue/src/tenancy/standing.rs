@@ -147,17 +147,10 @@ impl Tenancy {
     }
 }
 
-const RESUME: &str = "ask your provider to resume it";
-
 impl BadChange {
     /// Returns the refusal of every door for a domain whose tenant is suspended.
     pub fn suspended(domain: &str) -> BadChange {
-        crate::BadChangeKind::Suspended.because(format!("the service for {domain} is suspended"), RESUME)
-    }
-
-    /// Returns whether a text is that of [`Self::suspended`]. Between managers a refusal is only a text.
-    pub fn is_suspension(text: &str) -> bool {
-        text.ends_with(RESUME)
+        crate::BadChangeKind::Suspended.because(reasons::suspended(&domain), reasons::resume())
     }
 }
 

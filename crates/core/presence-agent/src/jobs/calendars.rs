@@ -235,7 +235,15 @@ impl User {
                 health.succeeded(now.0, []);
             }
             CalendarResult::Unchanged => health.succeeded(now.0, []),
-            CalendarResult::Failed(reason) => health.failed(now.0, reason),
+            CalendarResult::Failed(reason) => {
+                health.failed(now.0, reason.to_string());
+                // Without this line each failure would enlarge the stored calendar.
+                read.clauses.retain(|kept| read.passed_over.contains(&kept.to_string()));
+                // The clauses of a shortened sentence would store all of another server's words.
+                if !reason.is_plain() && reason == health.last_error.as_str() {
+                    read.clauses.push(reason);
+                }
+            }
         }
         let v1::Health { last_success, last_failure, last_error, .. } = health;
         self.last_read = Some(LastRead { last_success, last_failure, last_error, ..read });

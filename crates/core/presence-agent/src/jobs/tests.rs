@@ -223,6 +223,21 @@ fn a_url_that_is_sent_again_keeps_its_last_success_and_another_one_does_not() {
 }
 
 #[test]
+fn a_calendar_keeps_the_clauses_of_its_last_failure_only() {
+    let mut leader = Leader::start();
+    leader.store(&UserCalendar { url: URL.into(), ..UserCalendar::default() });
+    leader.answer(CalendarResult::Failed(reasons::server_answers(&404)));
+    leader.wait(HOUR);
+
+    leader.answer(CalendarResult::Failed(reasons::server_answers(&500)));
+
+    let read = leader.last_read().unwrap();
+    assert_eq!(read.last_error, "the server answers 500");
+    assert_eq!(read.clauses, [reasons::server_answers(&500)]);
+    assert_eq!(read.reason_of(&read.last_error), reasons::server_answers(&500));
+}
+
+#[test]
 fn neither_a_late_result_nor_its_late_command_changes_a_newer_calendar() {
     let (mut leader, first) = (Leader::start(), UserCalendar { url: URL.into(), ..UserCalendar::default() });
     leader.store(&first);

@@ -51,11 +51,10 @@ pub(crate) fn handle_log_in(
     if checked.is_ok()
         && let Err(suspended) = cx.env.tenancy.check_active(catalogue::domain_of(account))
     {
-        return cx.outbox.reply(ticket, ApiReply::Denied(suspended.to_string()));
+        return cx.outbox.reply(ticket, ApiReply::Denied(suspended.reason()));
     }
     if checked.is_ok() && cx.env.tenancy.has_role_of_former_holder(account, &authorisation.person_id) {
-        let reason = "another person may have this extension, so its phone password is not accepted here";
-        return cx.outbox.reply(ticket, ApiReply::Denied(reason.to_owned()));
+        return cx.outbox.reply(ticket, ApiReply::Denied(reasons::login_phone_password_closed()));
     }
     let reply = checked.map_or_else(
         |refusal| refused_password(cx, refusal),
@@ -67,7 +66,7 @@ pub(crate) fn handle_log_in(
 pub(super) fn refused_password(cx: &mut Context<'_>, refusal: Refusal) -> ApiReply {
     match refusal {
         Refusal::WrongCredentials => ApiReply::WrongCredentials,
-        Refusal::Denied { reason, .. } => ApiReply::Denied(reason),
+        Refusal::Denied { reason, .. } => ApiReply::Denied(reason.into()),
         Refusal::TooMuch { bound, .. } => {
             cx.outbox.note_full(bound);
             ApiReply::TooManyAttempts

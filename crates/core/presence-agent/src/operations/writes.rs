@@ -53,7 +53,7 @@ pub(crate) fn set_source(
     if change.state.is_some()
         && let Err(suspended) = cx.env.tenancy.check_active(change.presentity.domain())
     {
-        return cx.outbox.reply(ticket, ApiReply::Denied(suspended.to_string()));
+        return cx.outbox.reply(ticket, ApiReply::Denied(suspended.reason()));
     }
     if change.credentials.is_none() && may_be_alias(cx, billing, &change.presentity) {
         return cx.outbox.reply(ticket, ApiReply::Unavailable(Cause::Billing));
@@ -216,7 +216,7 @@ pub(crate) fn set_document(
         return cx.outbox.reply(ticket, ApiReply::Unavailable(Cause::Erasure));
     }
     if !deletes && cx.env.tenancy.is_being_removed(key.domain()) {
-        return cx.outbox.reply(ticket, ApiReply::Denied("the tenant is being removed".to_owned()));
+        return cx.outbox.reply(ticket, ApiReply::Denied("the tenant is being removed".into()));
     }
     let limits =
         (kind == DocumentKind::CallRules).then(|| cx.env.tenancy.target_limits(key.domain())).flatten();
@@ -225,7 +225,7 @@ pub(crate) fn set_document(
         Some(CallRules::parse(&document).ok()?.check_new_targets(&limits, &stored.unwrap_or_default()))
     };
     if let Some(Err(bad)) = limits.and_then(check) {
-        return cx.outbox.reply(ticket, ApiReply::Denied(bad.to_string()));
+        return cx.outbox.reply(ticket, ApiReply::Denied(bad.reason()));
     }
     if let Some(bound) = cx.status.shortage.filter(|_| !deletes) {
         cx.outbox.note_full(bound);

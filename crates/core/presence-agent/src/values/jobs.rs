@@ -12,6 +12,7 @@ use presence::position::Position;
 use presence::status::Status;
 use presence::time::Timestamp;
 use proto::v1;
+use reasons::Reason;
 use sip::PbxKind;
 use sip::digest::ClientAccount;
 use sip::remote::RemoteServer;
@@ -100,7 +101,7 @@ pub enum CalendarResult {
     /// The file has the known version.
     Unchanged,
     /// With the reason. The known meetings count.
-    Failed(String),
+    Failed(Reason),
 }
 
 /// The calendars that the leader of a group reads from URLs.

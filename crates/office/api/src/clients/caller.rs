@@ -11,6 +11,7 @@ use http_api::json::AuditDoor;
 use placement::PresentityKey;
 use presence::status::Status;
 use proto::v1::{self, Role};
+use reasons::Reason;
 
 use crate::clients::rights::Rights;
 use crate::clients::tokens::{TokenId, Tokens};
@@ -270,9 +271,9 @@ impl Caller {
 }
 
 /// Returns the refusal of a request that the rights do not cover.
-pub fn outside(rights: &Rights, error: &str) -> ApiError {
+pub fn outside(rights: &Rights, error: impl Into<Reason>) -> ApiError {
     refused("rights");
-    ApiError::forbidden(error, &format!("this token or log-in is good for {}", rights.describe()))
+    ApiError::forbidden(error, format!("this token or log-in is good for {}", rights.describe()))
 }
 
 pub fn bearer(headers: &HeaderMap) -> Option<&str> {

@@ -7,6 +7,7 @@ use call_rules::CallRules;
 use document_kinds::DocumentKind;
 use placement::PresentityKey;
 use proto::{op, v1};
+use reasons::Reason;
 use tokio::time::timeout;
 
 use crate::clients::throttle::RequestKind;
@@ -30,29 +31,25 @@ impl PeopleApi {
     }
 
     /// Returns a warning if the rules have forwards, and the account is blocked or removed.
-    pub async fn suspended_forwards(&self, user: &PresentityKey, rules: &CallRules) -> Option<String> {
+    pub async fn suspended_forwards(&self, user: &PresentityKey, rules: &CallRules) -> Option<Reason> {
         if rules.targets().is_empty() {
             return None;
         }
         let reason = self.suspension(&self.details_or_default(user).await).await?;
-        Some(format!("{reason}, so the forwards have no effect"))
+        Some(format!("{reason}, so the forwards have no effect").into())
     }
 
     /// Returns a warning if the calls of a user pass no dispatcher, and the PBX has asked no manager for a decision.
-    pub async fn ignored_rules(&self, user: &PresentityKey, details: &v1::PersonDetails) -> Option<String> {
+    pub async fn ignored_rules(&self, user: &PresentityKey, details: &v1::PersonDetails) -> Option<Reason> {
         if !details.pbx_ignores_rules {
             return None;
         }
         let request = v1::GetPersonRequest { rights: Some(of_domain(user.domain())), address: user.uri() };
         let answers = self.managers.each::<op::GetPerson>(request).await;
-        answers.iter().all(|details| details.pbx_ignores_rules).then(|| {
-            format!(
-                "the PBX of {} has not asked Vedette about any call since Vedette started, and sends no call of this user through \
-                 Vedette, so the forwards have no effect, and do not disturb only with `shares_dnd`; set them at the PBX, or have the \
-                 PBX ask (docs/calls.md)",
-                user.domain()
-            )
-        })
+        answers
+            .iter()
+            .all(|details| details.pbx_ignores_rules)
+            .then(|| reasons::rules_ignored(&user.domain()))
     }
 
     /// Returns a warning that names the forwards which were suspended before a change of the person, and apply again.

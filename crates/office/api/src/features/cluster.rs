@@ -164,7 +164,7 @@ impl ClusterApi {
         self.managers.perform::<op::FinishUpgrade>(caller, request).await.map_err(|status| {
             match status.code() {
                 Code::FailedPrecondition => {
-                    let hint = "start the newer release there, then finish the upgrade again";
+                    let hint = reasons::start_newer_release();
                     ApiError::new(StatusCode::CONFLICT, status.message(), hint)
                 }
                 _ => status.into(),

@@ -109,7 +109,7 @@ impl DocumentApi {
                 return Err(ApiError::from(refusal).into());
             }
         }
-        Err(ApiError::busy("the document is being changed by others", "send the change again").into())
+        Err(ApiError::busy(reasons::changed_by_others(), "send the change again").into())
     }
 
     /// Replaces such a document if it meets the condition.

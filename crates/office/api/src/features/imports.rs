@@ -34,6 +34,10 @@ const STEP_TIME: Duration = Duration::from_secs(60);
 pub struct Import {
     pub rows: Vec<v1::PlannedRow>,
     pub warnings: Vec<String>,
+    /// Those of `warnings` that only repeat the question of a row.
+    pub repeated_questions: Vec<String>,
+    /// The import ends the session of its sender, or locks the sender out.
+    pub logs_sender_out: bool,
     /// The people who are missing from a complete list, and those with disabled accounts.
     pub absent: Vec<v1::AbsentPerson>,
     /// More than a fifth of a tenant is missing or moves.
@@ -61,10 +65,7 @@ impl ImportApi {
         let mut request = choices::request(query)?;
         if query.source == Some(ImportOrigin::Pbx) && request.domain.is_empty() {
             request.domain = self.addresses.only_domain(caller).ok_or_else(|| {
-                ApiError::bad_request(
-                    "the token covers several domains",
-                    "name that of the PBX with `domain`",
-                )
+                ApiError::bad_request("the token covers several domains", reasons::name_pbx_domain())
             })?;
         }
         self.import(caller, request).await
@@ -103,6 +104,8 @@ impl ImportApi {
         Ok(Import {
             rows: plan.rows,
             warnings: plan.warnings,
+            repeated_questions: plan.repeated_questions,
+            logs_sender_out: plan.logs_sender_out,
             absent: plan.absent,
             needs_confirmation: plan.needs_confirmation,
             changes,

@@ -214,7 +214,7 @@ impl CredentialApi {
         match &tenants[..] {
             [only] => Ok((scope, json::TenantLogin::of(only).required == json::WeakestLogin::SingleSignOn)),
             [] => Err(ApiError::forbidden(
-                &format!("{domain:?} is no domain of this log-in"),
+                format!("{domain:?} is no domain of this log-in"),
                 "check the domain",
             )),
             _ => Err(ApiError::bad_request("there are several tenants", "name the tenant or the domain")),

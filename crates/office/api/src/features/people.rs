@@ -133,12 +133,8 @@ impl PeopleApi {
             None if name.trim().contains(' ') => match notation::number(name) {
                 Ok(Some(number)) => self.addresses.user_for(caller, &number),
                 _ => {
-                    let error = format!("no single person has the name {name:?}");
-                    Err(ApiError::new(
-                        axum::http::StatusCode::NOT_FOUND,
-                        error,
-                        "write the address with its domain",
-                    ))
+                    let error = reasons::no_single_person(&format_args!("{name:?}"));
+                    Err(ApiError::new(axum::http::StatusCode::NOT_FOUND, error, reasons::write_domain()))
                 }
             },
             None => self.addresses.user_for(caller, name),
@@ -306,11 +302,9 @@ impl PeopleApi {
             .is_none_or(|person| catalogue::covers(&rights, catalogue::domain_of(&person.address)))
         {
             true => Ok(details),
-            false => Err(ApiError::new(
-                StatusCode::FORBIDDEN,
-                format!("this token does not open {address}"),
-                "ask the operator",
-            )),
+            false => {
+                Err(ApiError::new(StatusCode::FORBIDDEN, reasons::not_opened(&address), "ask the operator"))
+            }
         }
     }
 }

@@ -37,10 +37,7 @@ impl SharedByStreams {
     pub fn admit_board(&self) -> Result<OwnedSemaphorePermit, ApiError> {
         self.boards.clone().try_acquire_owned().map_err(|_| {
             ::metrics::counter!(metrics::REFUSED, "why" => "boards").increment(1);
-            ApiError::busy(
-                "this server has reached its limit of live pages and streams of states",
-                "use another server",
-            )
+            ApiError::busy(reasons::live_pages(), "use another server")
         })
     }
 

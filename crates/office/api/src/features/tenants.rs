@@ -84,7 +84,7 @@ impl TenantApi {
         if let Some(tenant) = &caller.tenant {
             if !["", tenant.name.as_str()].contains(&request.tenant.trim()) {
                 let error = format!("the request is limited to the tenant {}", tenant.name);
-                return Err(ApiError::forbidden(&error, "name only one tenant"));
+                return Err(ApiError::forbidden(error, "name only one tenant"));
             }
             request.tenant.clone_from(&tenant.name);
         }

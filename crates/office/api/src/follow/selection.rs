@@ -125,12 +125,11 @@ impl PeopleSelector<'_> {
                 continue;
             }
             if closed.contains(address) {
-                let error = format!("{address} is a list of another domain");
-                return Err(ApiError::forbidden(&error, "name its people, or a list of your own domain"));
+                let error = reasons::foreign_list(&address);
+                return Err(ApiError::forbidden(error, reasons::own_list()));
             }
-            let hint =
-                "name a department of the directory, as department.NAME@DOMAIN if it is in another domain";
-            return Err(ApiError::bad_request(format!("{address} has no people"), hint));
+            let hint = reasons::name_foreign_department();
+            return Err(ApiError::bad_request(reasons::no_people().about(&address), hint));
         }
         Ok(())
     }
@@ -400,11 +399,8 @@ impl PeopleSelector<'_> {
     }
 
     fn too_many(&self) -> ApiError {
-        let error = format!("these are more people than the {} that are shown at most", self.max);
-        ApiError::bad_request(
-            error,
-            "name fewer people, or use the page of colleagues, which has all of them",
-        )
+        let error = reasons::colleague_many(&self.max);
+        ApiError::bad_request(error, reasons::colleague_fewer())
     }
 }
 
@@ -506,7 +502,7 @@ fn is_address(text: &str) -> bool {
 /// Refuses a word whose form shows that it is not the user of an address.
 fn check_form(word: &str, literal: &PresentityKey) -> Result<(), ApiError> {
     if catalogue::is_list_name(word) {
-        return Err(BadInput::new(word, "has no people", "name a department of the directory").into());
+        return Err(BadInput::new(word, reasons::no_people(), reasons::name_department()).into());
     }
     if word.contains([' ', ',']) {
         return Err(unknown_name(word, literal));
@@ -521,12 +517,12 @@ fn check_form(word: &str, literal: &PresentityKey) -> Result<(), ApiError> {
 }
 
 fn lists_unavailable() -> ApiError {
-    ApiError::busy("the managers cannot read the lists at present", "ask again in a few seconds")
+    ApiError::busy(reasons::lists_unread(), "ask again in a few seconds")
 }
 
 fn unknown_name(word: &str, literal: &PresentityKey) -> ApiError {
-    let remedy = format!("check the spelling, or write {literal} if that is an address without an account");
-    BadInput::new(word, "is no person, list or department", remedy).into()
+    let remedy = reasons::spelling_or_address(&literal);
+    BadInput::new(word, reasons::unknown_name(), remedy).into()
 }
 
 /// Returns the address of an entry. A telephone number is in the domain of the list.

@@ -32,8 +32,8 @@ impl AddressReader {
         if user.contains(',') || user.split_once("..").is_some_and(|(first, _)| first.parse::<u64>().is_ok())
         {
             return Err(ApiError::bad_request(
-                format!("{text:?} stands for several users"),
-                "write one address, or a domain as @example.com",
+                reasons::several_users().about(&format_args!("{text:?}")),
+                reasons::address_or_domain(),
             ));
         }
         let domain = text

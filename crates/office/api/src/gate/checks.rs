@@ -32,8 +32,8 @@ impl From<BadInput> for ApiError {
 pub fn presentity(text: &str, domain: &str) -> Result<PresentityKey, ApiError> {
     if text.trim().starts_with("*@") {
         return Err(ApiError::bad_request(
-            format!("{text:?} is a whole domain"),
-            format!("write one address, such as alice@{domain}"),
+            reasons::whole_domain().about(&format_args!("{text:?}")),
+            reasons::one_address(&format_args!("alice@{domain}")),
         ));
     }
     PresentityKey::read(text).map_err(|bad| {
@@ -108,7 +108,7 @@ pub fn check_publication(request: &v1::PublishRequest) -> Result<(), ApiError> {
     }
     if request.contacts.len() > MAX_CONTACTS {
         let error = format!("there are {} contacts", request.contacts.len());
-        return Err(ApiError::bad_request(error, format!("at most {MAX_CONTACTS} are allowed")));
+        return Err(ApiError::bad_request(error, reasons::at_most(&MAX_CONTACTS)));
     }
     if request.contacts.iter().any(|contact| contact.priority > 1_000) {
         let hint = "0 is the lowest and 1 the highest, which gRPC writes as 0 to 1,000";
@@ -119,7 +119,7 @@ pub fn check_publication(request: &v1::PublishRequest) -> Result<(), ApiError> {
 
 pub fn check_note(note: &str) -> Result<(), ApiError> {
     if note.len() > MAX_NOTE {
-        return Err(ApiError::too_large("the note", note.len(), MAX_NOTE));
+        return Err(ApiError::too_large(reasons::long_note(&note.len()), MAX_NOTE));
     }
     Ok(())
 }
@@ -145,10 +145,7 @@ pub fn check_followed(presentities: usize) -> Result<(), ApiError> {
 pub fn check_search(search: &str) -> Result<(), ApiError> {
     match search.len() {
         0..=MAX_SEARCH => Ok(()),
-        bytes => Err(ApiError::bad_request(
-            format!("the search has {bytes} bytes"),
-            format!("at most {MAX_SEARCH} are allowed"),
-        )),
+        bytes => Err(ApiError::bad_request(reasons::long_search(&bytes), reasons::at_most(&MAX_SEARCH))),
     }
 }
 

@@ -112,7 +112,7 @@ impl ApiGate {
         if let Some(path) = only_path {
             refused("rights");
             return Err(ApiError::forbidden(
-                &format!("this token opens only {path}"),
+                format!("this token opens only {path}"),
                 "use a token with another role",
             ));
         }
@@ -135,7 +135,7 @@ impl ApiGate {
         let holder = self.holder(PassKind::Invitation, tokens::hash(code)).await?;
         if holder.is_none() {
             self.throttle.wrong_token(guest.ip())?;
-            self.report_failure(guest, "", "the invitation is not valid");
+            self.report_failure(guest, "", &reasons::bad_invitation().to_string());
         }
         Ok(holder)
     }

@@ -111,8 +111,8 @@ impl ApiGate {
         if let Some(person) = caller.person.as_ref().filter(acts_as_itself)
             && self.readers.resolve(kind, person).await?.main != *person
         {
-            let error = format!("{} is an alias of another account by now", person.uri());
-            return Err(ApiError::forbidden(&error, "ask an administrator for another address"));
+            let error = reasons::other_account(&person.uri());
+            return Err(ApiError::forbidden(error, "ask an administrator for another address"));
         }
         let is_covered = match rights {
             Rights::Reception(_) if caller.person.as_ref() == Some(&resolved.main) => true,
@@ -123,7 +123,7 @@ impl ApiGate {
                 let user =
                     if user == address { resolved.clone() } else { self.readers.resolve(kind, user).await? };
                 if user.is_denied {
-                    return Err(outside(rights, "the account of this token is blocked or removed"));
+                    return Err(outside(rights, reasons::account_ended()));
                 }
                 user.main == resolved.main
             }
@@ -133,7 +133,7 @@ impl ApiGate {
             (true, _) => Ok(resolved.main),
             (false, true) => Err(not_opened(rights, address)),
             // A screen may read the address, so "does not open" would mislead.
-            (false, false) => Err(outside(rights, &format!("this token may not act for {}", address.uri()))),
+            (false, false) => Err(outside(rights, reasons::not_acting(&address.uri()))),
         }
     }
 
@@ -166,8 +166,8 @@ impl ApiGate {
         let view = self.managers.read::<op::View>(request).await?.views.pop();
         let Some(state) = view.and_then(|view| view.state) else {
             refused("rights");
-            let error = format!("the rules of {} do not show the status to this log-in", address.uri());
-            return Err(ApiError::forbidden(&error, "the person or an administrator can change the rules"));
+            let error = reasons::status_hidden(&address.uri());
+            return Err(ApiError::forbidden(error, "the person or an administrator can change the rules"));
         };
         Ok((main, state))
     }
@@ -275,7 +275,7 @@ impl Access {
             return self.admit_guest(right, caller).map(|()| ConnectorRights::default());
         };
         let refusal = match (right, rights) {
-            (Right::Server, _) => FOR_SERVERS.to_owned(),
+            (Right::Server, _) => FOR_SERVERS.into(),
             (Right::Proof, _) => return Ok(ConnectorRights::default()),
             (_, Rights::Everything) => {
                 let domains = caller.tenant.as_ref().map(|tenant| tenant.domains.clone()).unwrap_or_default();
@@ -285,16 +285,16 @@ impl Access {
             (Right::Find, _) | (Right::Administer(_) | Right::OwnRecord, Rights::Domains(_)) => {
                 return Ok(ConnectorRights { is_operator: false, domains: rights.domains().to_vec() });
             }
-            (Right::Administer(things), _) => format!("{things} are for operators and administrators"),
-            (Right::OwnRecord, _) => format!("{RECORDS} are for operators and administrators"),
-            (Right::Operate(what), _) => format!("{what} is for the operator"),
-            (Right::SeeCluster, _) => "the state of the cluster is for its operator".to_owned(),
+            (Right::Administer(things), _) => format!("{things} are for operators and administrators").into(),
+            (Right::OwnRecord, _) => format!("{RECORDS} are for operators and administrators").into(),
+            (Right::Operate(what), _) => format!("{what} is for the operator").into(),
+            (Right::SeeCluster, _) => reasons::operator_state(),
             (
                 Right::ReadState | Right::ReadPrivate | Right::SetStatus | Right::Change | Right::StartCall,
                 _,
-            ) => "this token does not open every address".to_owned(),
+            ) => reasons::not_opened(&"every address"),
         };
-        Err(outside(rights, &refusal))
+        Err(outside(rights, refusal))
     }
 
     /// Returns the domains of an export: the wanted domain, or else all of the caller. An empty list means every domain.
@@ -304,7 +304,7 @@ impl Access {
         let are_own = !domains.is_empty() && domains.iter().all(|domain| scope.domains.contains(domain));
         match &caller.rights {
             Some(rights) if !catalogue::covers_all(&scope) && !are_own => {
-                Err(outside(rights, "this token does not open these histories"))
+                Err(outside(rights, reasons::not_opened(&"these histories")))
             }
             _ => Ok(domains),
         }
@@ -347,7 +347,7 @@ fn check_starts_calls(caller: &Caller, user: &PresentityKey) -> Result<(), ApiEr
 
 /// Names the requested address, and not its user.
 fn not_opened(rights: &Rights, address: &PresentityKey) -> ApiError {
-    outside(rights, &format!("this token does not open {}", address.uri()))
+    outside(rights, reasons::not_opened(&address.uri()))
 }
 
 /// Returns the rights of an administrator of one domain, for a call whose rights were checked.

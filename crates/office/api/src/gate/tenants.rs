@@ -30,7 +30,7 @@ impl ApiGate {
         }
         refused("rights");
         let BadChange { fault, remedy, .. } = BadChange::suspended(domain);
-        Err(ApiError::forbidden(&fault, &remedy).with_cause(RefusalReason::TenantSuspended))
+        Err(ApiError::forbidden(fault, remedy).with_cause(RefusalReason::TenantSuspended))
     }
 
     /// Applies the header `Vedette-Tenant`, if the request has it.
@@ -69,7 +69,7 @@ pub(super) fn check_chosen(caller: &Caller, address: &PresentityKey) -> Result<(
     match &caller.tenant {
         Some(tenant) if !tenant.domains.iter().any(|domain| domain == address.domain()) => {
             Err(ApiError::forbidden(
-                &format!("{address} does not belong to the tenant {}", tenant.name),
+                format!("{address} does not belong to the tenant {}", tenant.name),
                 "check the address, or choose no tenant",
             ))
         }

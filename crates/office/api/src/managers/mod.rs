@@ -50,7 +50,6 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const PING_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The beginning of the error when no manager gave a reason of its own.
-pub const NO_ANSWER: &str = "no manager answers";
 
 /// The managers of one cluster. Run [`Self::probe`] while the others are called: it finds the serving managers and the members.
 pub struct ManagerClient {
@@ -311,9 +310,7 @@ impl ManagerClient {
             is_unknown |= may_be_stored(&status);
             if kind == WriteOnce && status.code() == Code::Aborted {
                 // Another manager is responsible.
-                failures.refusal.get_or_insert_with(|| {
-                    Status::unavailable("no leader takes the request; nothing was done")
-                });
+                failures.refusal.get_or_insert_with(|| rpc::status(Code::Unavailable, reasons::no_leader()));
             } else if self.may_repeat(kind, &status) {
                 failures.record(manager, status, kind == Write);
             } else if is_unknown {
@@ -382,15 +379,12 @@ impl Failures {
             (Some(status), _) if !status.message().is_empty() => status,
             (_, Some(status)) => status,
             (Some(_), None) => Status::unimplemented("every manager that answers runs an older release"),
-            (None, None) if managers.in_turn().is_empty() => Status::unavailable(format!(
-                "{NO_ANSWER} ({}): they belong to a replaced cluster. If the newer cluster was given up, restart this API server",
-                managers.addresses()
-            )),
+            (None, None) if managers.in_turn().is_empty() => rpc::status(Code::Unavailable, reasons::no_manager(&managers.addresses()).because("they belong to a replaced cluster. If the newer cluster was given up, restart this API server")),
             (None, None) if self.no_answer.is_empty() => {
                 Status::unavailable("the request left no time for its write; nothing was changed")
             }
             (None, None) => {
-                Status::unavailable(format!("{NO_ANSWER} ({}): {}", managers.addresses(), self.no_answer))
+                rpc::status(Code::Unavailable, reasons::no_manager(&managers.addresses()).because(self.no_answer))
             }
         }
     }

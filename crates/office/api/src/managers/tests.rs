@@ -1,6 +1,7 @@
 //! Tests the choice of managers and the results of calls.
 
 use proto::v1::NodeStatus;
+use reasons::ClauseCode;
 
 use super::*;
 
@@ -236,7 +237,7 @@ async fn a_write_that_reached_no_manager_is_certainly_not_stored() {
         managers.perform::<op::Publish>(&guest(), proto::v1::PublishRequest::default()).await.unwrap_err();
 
     assert_eq!(refused.code(), Code::Unavailable);
-    assert!(refused.message().starts_with(NO_ANSWER), "{refused}");
+    assert!(rpc::error_and_hint(&refused).0.has(ClauseCode::no_manager), "{refused}");
 }
 
 #[tokio::test]

@@ -92,7 +92,7 @@ mod tests {
             CalendarUploads::new(2 << 20).files.receive(&HeaderMap::new(), chunked).await.err().unwrap();
 
         assert_eq!(refusal.status(), StatusCode::PAYLOAD_TOO_LARGE);
-        assert!(refusal.reason().contains("2 MiB"), "{refusal}");
+        assert!(refusal.reason().to_string().contains("2 MiB"), "{refusal}");
     }
 
     #[tokio::test]

@@ -35,7 +35,7 @@ pub async fn calendar(
     let stored = service.documents.get(&caller, &user, DocumentKind::Calendar).await?;
     if stored.document.is_empty() {
         let error = format!("{} has no calendar", user.uri());
-        return Err(ApiError::new(StatusCode::NOT_FOUND, error, "`PUT /v1/calendars/{uri}` sets one"));
+        return Err(ApiError::new(StatusCode::NOT_FOUND, error, reasons::put_calendar(&"{uri}")));
     }
     let calendar = serde_json::from_slice(&stored.document).map_err(|error| {
         let error = format!("the stored calendar cannot be read: {error}");
@@ -84,7 +84,7 @@ pub async fn set_calendar(
     .await?;
     let mut shown = ShownCalendar::new(calendar, clock::now());
     shown.passed_over = passed_over;
-    shown.warning = accounts::warning(&service, user.domain(), vec![user.clone()]).await;
+    shown.warning = accounts::warning(&service, user.domain(), vec![user.clone()]).await.to_string();
     Ok(Tagged(shown, revision(&stored)))
 }
 
@@ -127,7 +127,7 @@ fn is_json(sent: &[u8]) -> bool {
 /// Also returns what was passed over.
 fn with_url(options: &CalendarQuery, json: Vec<u8>) -> Result<(UserCalendar, Vec<String>), ApiError> {
     if json.len() > MAX_JSON {
-        return Err(ApiError::too_large("the JSON", json.len(), MAX_JSON));
+        return Err(ApiError::too_large(format!("the JSON has {} bytes", json.len()).into(), MAX_JSON));
     }
     let mut fields: Map<String, Value> = body(Ok(json.into()), HINT)?;
     fields.retain(|name, _| !ShownCalendar::READ_ONLY.contains(&name.as_str()));
@@ -168,16 +168,14 @@ pub fn web_url(typed: &str) -> Result<String, ApiError> {
         .is_ok_and(|uri| uri.host().is_some() && matches!(uri.scheme_str(), Some("http" | "https")));
     match is_http {
         true if rest.split('/').next().is_some_and(|authority| authority.contains('@')) => {
-            let hint = "use the secret address that calendar programs offer for this, or send the file";
-            Err(ApiError::bad_request("a calendar with a user name and password cannot be read", hint))
+            let hint = reasons::secret_link();
+            Err(ApiError::bad_request(reasons::calendar_password(), hint))
         }
         true => Ok(url),
-        false if typed.is_empty() => {
-            Err(ApiError::bad_request("there is no URL like https://example.com/alice.ics", HINT))
-        }
+        false if typed.is_empty() => Err(ApiError::bad_request(reasons::no_link(), HINT)),
         false => {
-            let hint = "write it as https://example.com/alice.ics, with a host in ASCII (xn--)";
-            Err(ApiError::bad_request(format!("{} is not the URL of a web server", quoted(typed)), hint))
+            let hint = reasons::write_link();
+            Err(ApiError::bad_request(reasons::bad_link().about(&quoted(typed)), hint))
         }
     }
 }

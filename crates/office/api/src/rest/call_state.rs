@@ -86,7 +86,7 @@ impl CallState {
         };
         service.gate.change_by_password(peer.0, &user, change).await.inspect_err(|error| {
             if error.status() == axum::http::StatusCode::FORBIDDEN {
-                service.gate.report_failure(&caller, user.as_str(), error.reason());
+                service.gate.report_failure(&caller, user.as_str(), &error.reason().to_string());
             }
         })?;
         Ok(if ends { "the call is over" } else { "on the phone" })

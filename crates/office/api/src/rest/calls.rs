@@ -9,6 +9,7 @@ use document_kinds::DocumentKind;
 use http_api::json;
 use http_api::query::CallQuery;
 use placement::PresentityKey;
+use reasons::Reason;
 
 use super::input::{JsonReply, Parameters, PresentityPath, Sent, Shared, accounts, parameters, utf_8};
 use crate::clients::caller::Caller;
@@ -42,7 +43,11 @@ pub async fn rules(
         reasons.extend(rules.forbidden_part(&service.people.target_limits(&user).await));
         reasons.extend(service.people.suspended_forwards(&user, &rules).await);
     }
-    Ok((super::warning(&reasons.join("; ")), etag(revision(&stored)), written(&stored.document)?)
+    Ok((
+        super::warning(&Reason::from_iter(reasons).to_string()),
+        etag(revision(&stored)),
+        written(&stored.document)?,
+    )
         .into_response())
 }
 
@@ -61,12 +66,12 @@ pub async fn set_rules(
     let Json(mut shown) = written(&stored.document)?;
     // The manager may have added a field.
     let rules = CallRules::parse(&stored.document).unwrap_or(rules);
-    shown.warning = warning(&service, &user, &rules).await;
+    shown.warning = warning(&service, &user, &rules).await.to_string();
     Ok(Tagged(shown, revision(&stored)))
 }
 
 /// Returns why parts of the rules probably have no effect; empty if there is no such part.
-pub async fn warning(service: &ApiService, user: &PresentityKey, rules: &CallRules) -> String {
+pub async fn warning(service: &ApiService, user: &PresentityKey, rules: &CallRules) -> Reason {
     let now = clock::now();
     let limits = service.people.target_limits(user).await;
     // A forward to a forbidden target has no effect, so it hides no later one.
@@ -77,12 +82,12 @@ pub async fn warning(service: &ApiService, user: &PresentityKey, rules: &CallRul
     let named = rules.addresses();
     let unknown =
         accounts::warning(service, user.domain(), [user.clone()].into_iter().chain(named).collect());
-    reasons.extend(Some(unknown.await).filter(|unknown| !unknown.is_empty()));
-    reasons.join("; ")
+    reasons.push(unknown.await);
+    Reason::from_iter(reasons)
 }
 
 /// Returns a warning if neither the status nor the rules of a user act on calls.
-pub async fn ignored(service: &ApiService, user: &PresentityKey) -> Option<String> {
+pub async fn ignored(service: &ApiService, user: &PresentityKey) -> Option<Reason> {
     let details = service.people.details_or_default(user).await;
     service.people.ignored_rules(user, &details).await
 }
@@ -99,7 +104,7 @@ pub async fn remove_rules(
 
 pub fn checked(rules: &[u8], user: &PresentityKey) -> Result<CallRules, ApiError> {
     CallRules::parse_for(rules, &[user.uri()])
-        .map_err(|bad| ApiError::bad_request(bad.to_string(), "docs/calls.md describes the rules"))
+        .map_err(|bad| ApiError::bad_request(bad.reason(), reasons::see_calls()))
 }
 
 /// Returns the stored rules; `{}` if there are none.

@@ -21,7 +21,7 @@ pub async fn connector(
 ) -> TaggedReply<json::Connector> {
     let found = service.connectors.list(&caller).await?.into_iter().find(|connector| connector.name == name);
     found.map(|found| Tagged::at(found.revision.clone(), found.into())).ok_or_else(|| {
-        let hint = "`GET /v1/connectors` lists them";
+        let hint = reasons::list_connectors();
         ApiError::new(StatusCode::NOT_FOUND, format!("there is no connector {name:?}"), hint)
     })
 }

@@ -103,6 +103,7 @@ fn planned(import: &mut Import, columns: Vec<SheetColumn>, preview: bool, refusa
     });
     Imported {
         warnings: take(&mut import.warnings),
+        repeated_questions: take(&mut import.repeated_questions),
         rows: take(&mut import.rows).into_iter().map(Into::into).collect(),
         columns: columns.collect(),
         missing: missing.into_iter().map(Into::into).collect(),

@@ -23,7 +23,7 @@ pub async fn pbx(
         ApiError::new(
             StatusCode::NOT_FOUND,
             format!("{domain:?} has no PBX that this token opens"),
-            "`GET /v1/pbxs` lists them",
+            reasons::list_pbxs(),
         )
     };
     let pbx = found.pbxs.pop().ok_or_else(missing)?;

@@ -270,9 +270,5 @@ fn tagged(shown: v1::ShownPerson) -> Tagged<json::Person> {
 
 fn no_person(address: &PresentityKey) -> ApiError {
     let error = format!("the directory has no person with the address {address}");
-    ApiError::new(
-        StatusCode::NOT_FOUND,
-        error,
-        "`GET /v1/people?search=` finds people, and `POST /v1/people` adds a person",
-    )
+    ApiError::new(StatusCode::NOT_FOUND, error, reasons::find_people())
 }

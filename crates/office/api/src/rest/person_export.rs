@@ -52,7 +52,7 @@ pub async fn export_person(
     let main =
         record(&details).map_or_else(|| address.clone(), |person| PresentityKey::restored(&person.address));
     if service.readers.resolve(RequestKind::Read, &main).await?.main != main {
-        let error = format!("{} is an alias of another account by now", main.uri());
+        let error = reasons::other_account(&main.uri());
         return Err(ApiError::new(
             StatusCode::CONFLICT,
             error,

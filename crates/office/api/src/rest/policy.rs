@@ -117,7 +117,7 @@ pub async fn set_list(
     let warns = warning && has_accounts;
     let checked = list.entries.iter().filter(|_| warns).filter_map(|uri| PresentityKey::read(uri).ok());
     let warning = accounts::entries_warning(&service, address.domain(), checked.collect()).await;
-    Ok(Tagged(json::List { warning, ..list }, revision(&stored)))
+    Ok(Tagged(json::List { warning: warning.to_string(), ..list }, revision(&stored)))
 }
 
 pub async fn remove_list(
@@ -160,7 +160,7 @@ pub fn read_entries(texts: &[String], domain: &str) -> Result<(Vec<ResourceEntry
 
 fn written(address: &PresentityKey, document: &[u8]) -> Result<json::List, ApiError> {
     let entries = resource_lists::parse_stored(document).map_err(|bad| {
-        ApiError::new(StatusCode::BAD_GATEWAY, format!("the stored list cannot be read: {bad}"), "replace it")
+        ApiError::new(StatusCode::BAD_GATEWAY, reasons::stored_list_unread(&bad), "replace it")
     })?;
     let mut list = json::List { list: address.uri(), ..json::List::default() };
     for ResourceEntry { uri, name } in entries {

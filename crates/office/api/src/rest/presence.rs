@@ -109,7 +109,7 @@ pub async fn set_source(
         position: done.position,
         expires: Some(expires).filter(|expires| *expires > 0),
         status,
-        warning,
+        warning: warning.to_string(),
     }))
 }
 

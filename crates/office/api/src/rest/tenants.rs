@@ -39,11 +39,7 @@ pub async fn tenant(
         Some(Tagged::at(revision.to_string(), shown.into()))
     });
     found.ok_or_else(|| {
-        ApiError::new(
-            StatusCode::NOT_FOUND,
-            format!("there is no tenant {name:?}"),
-            "`GET /v1/tenants` lists them",
-        )
+        ApiError::new(StatusCode::NOT_FOUND, format!("there is no tenant {name:?}"), reasons::list_tenants())
     })
 }
 

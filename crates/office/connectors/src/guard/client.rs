@@ -14,6 +14,7 @@ use http_client::{
     Bytes, ConnectionLimits, HeaderMap, HttpClient, HttpError, HttpRequest, HttpResponse, StatusCode,
     Timeouts, Uri, Validators,
 };
+use reasons::Reason;
 use tls::{ExternalTls, Protocol, Stream};
 use tokio::time::{Instant, timeout};
 use url::Url;
@@ -65,32 +66,41 @@ pub enum Fetched {
 
 /// Why there is no response. Contains neither the path nor the query of the URL.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.reason())]
 pub enum RequestFailure {
-    #[error(transparent)]
     Forbidden(#[from] Forbidden),
-    #[error("no connection or no answer: {0}")]
     Unanswered(String),
-    #[error("no complete answer within {} s", .0.as_secs())]
+    /// A tenant gets the same answer for an unknown and for a private host.
+    NoPublicAddress,
+    NoAddress,
     TimedOut(Duration),
-    #[error("the answer is longer than {0} bytes")]
     TooLong(usize),
-    #[error("{0}")]
     Undecodable(String),
-    #[error("the server answers {0}")]
     Status(u16),
-    #[error("the server redirects too often")]
     Redirects,
 }
 
 impl RequestFailure {
-    const NO_PUBLIC_ADDRESS: &str = "the host has no public address";
+    pub fn reason(&self) -> Reason {
+        match self {
+            RequestFailure::Forbidden(value) => value.reason(),
+            RequestFailure::Unanswered(value) => reasons::no_connection().because(value.as_str()),
+            RequestFailure::NoPublicAddress => reasons::no_connection().because(reasons::private_host()),
+            RequestFailure::NoAddress => reasons::no_connection().because(reasons::no_host()),
+            RequestFailure::TimedOut(value) => reasons::slow_server(&value.as_secs()),
+            RequestFailure::TooLong(value) => format!("the answer is longer than {value} bytes").into(),
+            RequestFailure::Undecodable(value) => value.as_str().into(),
+            RequestFailure::Status(value) => reasons::server_answers(&value),
+            RequestFailure::Redirects => "the server redirects too often".into(),
+        }
+    }
 
     /// Returns whether the server may be in a network that the guard does not permit. For a tenant that includes an unknown host,
     /// because a different answer would show which inner hosts exist.
     pub fn may_be_private(&self) -> bool {
         match self {
             RequestFailure::Forbidden(forbidden) => matches!(forbidden, Forbidden::Address(_)),
-            RequestFailure::Unanswered(reason) => reason.ends_with(RequestFailure::NO_PUBLIC_ADDRESS),
+            RequestFailure::NoPublicAddress => true,
             _ => false,
         }
     }
@@ -196,32 +206,33 @@ impl GuardedClient {
 
 impl Connect {
     async fn connect(self, uri: Uri) -> Result<Stream, ConnectError> {
-        let mut found = match (Host::of(uri.host().unwrap_or_default())?, &self.proxy) {
-            (Host::Address(address), _) => vec![address],
-            (Host::Name(name), Some(rules)) if rules.passes_name(name) => {
-                return Ok(rules.proxy.connect(&self.tls.connector(Protocol::Http), &uri).await?);
-            }
-            (Host::Name(name), _) => match self.hosts.lookup(name).await {
-                Err(_) if self.guard.hides_inner_hosts => Vec::new(),
-                found => found?,
-            },
-        };
+        let mut found =
+            match (Host::of(uri.host().unwrap_or_default()).map_err(RequestFailure::from)?, &self.proxy) {
+                (Host::Address(address), _) => vec![address],
+                (Host::Name(name), Some(rules)) if rules.passes_name(name) => {
+                    return Ok(rules.proxy.connect(&self.tls.connector(Protocol::Http), &uri).await?);
+                }
+                (Host::Name(name), _) => match self.hosts.lookup(name).await {
+                    Err(_) if self.guard.hides_inner_hosts => Vec::new(),
+                    found => found?,
+                },
+            };
         if self.proxy.is_some() {
             // The resolver's order suits the routes of this host, and many proxies have no IPv6.
             found.sort_by_key(IpAddr::is_ipv6);
         }
         let missing = if self.guard.hides_inner_hosts {
-            RequestFailure::NO_PUBLIC_ADDRESS
+            RequestFailure::NoPublicAddress
         } else {
-            "the host has no address"
+            RequestFailure::NoAddress
         };
-        let mut error = io::Error::new(io::ErrorKind::NotFound, missing).into();
+        let mut error = ConnectError::Decided(missing);
         let mut tried = 0;
         for address in found {
             if let Err(forbidden) = self.guard.check_address(address) {
                 // A server that could not be reached explains more than an address that was skipped.
                 if tried == 0 && !self.guard.hides_inner_hosts {
-                    error = forbidden.into();
+                    error = ConnectError::Decided(forbidden.into());
                 }
                 continue;
             }
@@ -254,7 +265,7 @@ impl Connect {
 #[derive(Debug, thiserror::Error)]
 enum ConnectError {
     #[error(transparent)]
-    Forbidden(#[from] Forbidden),
+    Decided(#[from] RequestFailure),
     #[error(transparent)]
     Io(#[from] io::Error),
 }
@@ -272,8 +283,8 @@ impl HostLookup for SystemLookup {
 fn failure(error: HttpError, limits: RequestLimits) -> RequestFailure {
     let mut cause: Option<&dyn Error> = Some(&error);
     while let Some(error) = cause {
-        if let Some(ConnectError::Forbidden(forbidden)) = error.downcast_ref() {
-            return forbidden.clone().into();
+        if let Some(ConnectError::Decided(failure)) = error.downcast_ref() {
+            return failure.clone();
         }
         cause = error.source();
     }

@@ -17,6 +17,7 @@ use http_client::Uri;
 pub use http_client::Validators;
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 pub use proxy::{BadProxyRules, ProxyRules};
+use reasons::Reason;
 
 /// The rules for addresses. Public addresses are permitted, all others are not.
 #[derive(Clone, Debug, Default)]
@@ -28,15 +29,23 @@ pub struct Guard {
 
 /// Why a URL is refused. Contains the host at most, because path and query may contain a key.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.reason())]
 pub enum Forbidden {
-    #[error("the URL is not like https://example.com/path")]
     NotHttp,
-    #[error("the URL has a user or password before its host; send them in a header")]
     Credentials,
-    #[error("the host {0:?} is an unusual form of an address; write it like 203.0.113.7 or [2001:db8::7]")]
     Spelling(String),
-    #[error("the address {0} is not public; only an operator can permit its network")]
     Address(IpAddr),
+}
+
+impl Forbidden {
+    pub fn reason(&self) -> Reason {
+        match self {
+            Forbidden::NotHttp => "the URL is not like https://example.com/path".into(),
+            Forbidden::Credentials => "the URL has a user or password before its host; send them in a header".into(),
+            Forbidden::Spelling(value) => format!("the host {value:?} is an unusual form of an address; write it like 203.0.113.7 or [2001:db8::7]").into(),
+            Forbidden::Address(value) => reasons::private_address(&value),
+        }
+    }
 }
 
 /// Networks that are not public, by the registries of special addresses (RFC 6890) of IANA.

@@ -73,7 +73,7 @@ impl ShownCalendar {
 
     pub fn new(calendar: UserCalendar, now: Timestamp) -> ShownCalendar {
         let UserCalendar { url, owner, time_zone, do_not_disturb, shows_titles, busy, last_read } = calendar;
-        let LastRead { last_success, last_failure, last_error, mut passed_over, guessed, cut_at } =
+        let LastRead { last_success, last_failure, last_error, mut passed_over, guessed, cut_at, .. } =
             last_read.unwrap_or_default();
         if let Some(owner) = &guessed.owner {
             passed_over.push(format!("the owner is guessed to be {owner}; set `owner` if that is wrong"));

@@ -1,5 +1,6 @@
 //! The body of an error, and the codes by which programs tell errors apart.
 
+use reasons::Reason;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -22,6 +23,31 @@ pub struct Refusal {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub reason: Option<Box<RefusalReason>>,
+    /// `error` and `hint` as codes with arguments. Absent if neither has a clause with a code.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub clauses: Option<Box<RefusalClauses>>,
+}
+
+/// The statements of an error, for a client that words it itself.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct RefusalClauses {
+    #[schema(value_type = Vec<Clause>)]
+    pub error: Reason,
+    #[schema(value_type = Vec<Clause>)]
+    pub hint: Reason,
+}
+
+/// One statement. The separators and texts of all clauses together are the English sentence.
+#[derive(ToSchema)]
+pub struct Clause {
+    /// Such as `not_served`; empty for plain text. A code keeps its meaning, and later releases may add codes.
+    pub code: String,
+    /// Each value as it stands in `text`.
+    pub arguments: std::collections::BTreeMap<String, String>,
+    /// Stands between the previous clause and this clause.
+    pub separator: String,
+    pub text: String,
 }
 
 text_enum! {

@@ -213,6 +213,9 @@ pub struct Imported {
     /// The people who were stored.
     pub stored: u32,
     pub warnings: Vec<String>,
+    /// Those of `warnings` that only repeat the question of a row.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub repeated_questions: Vec<String>,
     pub rows: Vec<ImportedRow>,
     /// The columns of a file.
     #[serde(default)]

@@ -10,6 +10,7 @@ use connectors::guard::{Fetched, GuardedClient, RequestFailure, RequestLimits, V
 use metrics::counter;
 use presence::time::Timestamp;
 use presence_agent::jobs::{CalendarOrder, CalendarResult, CalendarVersion, JobInput};
+use reasons::Reason;
 use subscription_manager::metrics::FULL;
 use subscription_manager::office::{DriverInput, now};
 use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
@@ -31,7 +32,7 @@ pub async fn read_calendar(
 ) {
     let result = read(client, &order).await.unwrap_or_else(|reason| {
         counter!(CALENDARS_FAILED).increment(1);
-        warn!(user = %order.user, reason, "The calendar of a user cannot be read; its known meetings count");
+        warn!(user = %order.user, %reason, "The calendar of a user cannot be read; its known meetings count");
         CalendarResult::Failed(reason)
     });
     let input = presence_agent::driver::Input::Job(JobInput::CalendarRead(order, result));
@@ -41,7 +42,7 @@ pub async fn read_calendar(
 async fn read(
     client: Result<GuardedClient, &'static str>,
     order: &CalendarOrder,
-) -> Result<CalendarResult, String> {
+) -> Result<CalendarResult, Reason> {
     let client = client?;
     let (fetched, _permit) = fetch(&client, order).await.map_err(reason_of)?;
     let Fetched::Changed { body, validators: Validators { etag, last_modified } } = fetched else {
@@ -74,7 +75,7 @@ async fn parse(
     order: CalendarOrder,
     version: CalendarVersion,
     file: Bytes,
-) -> Result<CalendarResult, String> {
+) -> Result<CalendarResult, Reason> {
     let _permit = PARSER.acquire().await;
     let parse = move || order.calendar.meetings(&file, &order.account, Timestamp(now()), order.max_bytes);
     let parsed = runtime::spawn_blocking(parse).await.map_err(|panic| panic.to_string())?;
@@ -82,22 +83,20 @@ async fn parse(
     Ok(CalendarResult::Read(meetings, Box::new(last_read), version))
 }
 
-fn reason_of(failure: RequestFailure) -> String {
+fn reason_of(failure: RequestFailure) -> Reason {
     match failure {
         RequestFailure::TooLong(max) => refusal(BadCalendar::TooLarge(max)),
-        _ if failure.may_be_private() => {
-            format!("{failure}; `manager.calendar_networks` lists the permitted private networks")
-        }
-        _ => failure.to_string(),
+        _ if failure.may_be_private() => failure.reason().and(reasons::calendar_networks()),
+        _ => failure.reason(),
     }
 }
 
 /// Returns the reason, and counts a file above the limit.
-fn refusal(bad: BadCalendar) -> String {
+fn refusal(bad: BadCalendar) -> Reason {
     if matches!(bad, BadCalendar::TooLarge(_)) {
         counter!(FULL, "bound" => "calendar").increment(1);
     }
-    bad.to_string()
+    bad.reason()
 }
 
 #[cfg(test)]
@@ -108,10 +107,10 @@ mod tests {
 
     #[test]
     fn the_refusal_of_a_private_server_names_the_setting() {
-        let names_setting = |failure| reason_of(failure).contains("`manager.calendar_networks`");
+        let names_setting = |failure| reason_of(failure).has(reasons::ClauseCode::calendar_networks);
 
         assert!(names_setting(Forbidden::Address([10, 0, 0, 1].into()).into()));
-        assert!(names_setting(RequestFailure::Unanswered("the host has no public address".into())));
+        assert!(names_setting(RequestFailure::NoPublicAddress));
         assert!(!names_setting(RequestFailure::Unanswered("connection refused".into())));
         assert!(!names_setting(RequestFailure::Status(404)));
     }

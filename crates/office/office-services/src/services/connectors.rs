@@ -12,9 +12,10 @@ use proto::v1::{
     Connector, ConnectorList, ConnectorRemoved, ConnectorRights, ListConnectorsRequest,
     RemoveConnectorRequest, SetConnectorRequest,
 };
+use rpc::refused;
 use rpc::v1::connectors_server::Connectors;
 use subscription_manager::metrics::FULL;
-use subscription_manager::office::{checked_write, refused};
+use subscription_manager::office::checked_write;
 use tonic::{Code, Request, Response, Status};
 
 use crate::links::integrations::{IntegrationEntries, Integrations};
@@ -97,7 +98,7 @@ impl Connectors for ConnectorsService {
                 let error = format!("the connector {name:?} is in the settings file of the managers");
                 return Err(refused(Code::FailedPrecondition, error, "remove it there"));
             }
-            let hint = "`GET /v1/connectors` lists them";
+            let hint = reasons::list_connectors();
             Err(refused(Code::NotFound, format!("there is no connector {name:?}"), hint))
         })
         .await?;

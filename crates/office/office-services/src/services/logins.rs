@@ -170,7 +170,7 @@ impl LoginsService {
 
     fn issuers(&self) -> Result<&GuardedClient, Status> {
         let reason = "this manager cannot connect to other servers; its log has the reason";
-        self.issuers.as_ref().ok_or_else(|| status(LoginRefusal::Provider(reason.to_owned())))
+        self.issuers.as_ref().ok_or_else(|| status(LoginRefusal::Provider(reason.into())))
     }
 
     /// Stores a person and removes the invitation in one command, so that of two uses of an invitation one is refused.
@@ -198,10 +198,11 @@ impl LoginsService {
         match self.link.catalogue().change(write, changes.map(catalogue::change).collect(), vec![entry]).await
         {
             // After ABORTED the HTTP role would ask the next manager, with a code that is used up.
-            Err(refusal) if refusal.code() == Code::Aborted => {
-                let reason = "the account or its invitation was changed at the same time";
-                Err(Status::with_details(Code::FailedPrecondition, reason, Bytes::from_static(b"try again")))
-            }
+            Err(refusal) if refusal.code() == Code::Aborted => Err(rpc::refused(
+                Code::FailedPrecondition,
+                reasons::login_changed(),
+                reasons::login_try_again(),
+            )),
             stored => stored,
         }
     }
@@ -241,7 +242,7 @@ async fn proven(tenancy: &Tenancy, request: v1::CheckPasswordRequest) -> Result<
 
 /// Ends the requests to a slow provider before the HTTP role cancels the call, so that the fault is recorded.
 async fn in_time<T>(requests: impl Future<Output = Result<T, LoginRefusal>>) -> Result<T, LoginRefusal> {
-    let late = |_| Err(LoginRefusal::Provider("the provider did not answer in time".to_owned()));
+    let late = |_| Err(LoginRefusal::Provider(reasons::provider_silent()));
     tokio::time::timeout(PROVIDER_TIME, requests).await.unwrap_or_else(late)
 }
 
@@ -251,7 +252,7 @@ fn record(api: &OfficeApi, tenant: &str, issuer: &v1::Issuer, refusal: Option<&L
     if let Some(LoginRefusal::Provider(error) | LoginRefusal::AnswerInvalid(error)) = refusal
         && LOGGED.admits(tenant.to_owned())
     {
-        warn!(tenant, error, "A log-in with the OpenID provider of a tenant failed");
+        warn!(tenant, %error, "A log-in with the OpenID provider of a tenant failed");
     }
     api.issuer_health.lock().record(tenant, issuer, refusal, api.catalogue_time())
 }
@@ -268,5 +269,5 @@ fn status(refusal: LoginRefusal) -> Status {
         LoginRefusal::Provider(_) | LoginRefusal::AnswerInvalid(_) => Code::FailedPrecondition,
         _ => Code::PermissionDenied,
     };
-    Status::with_details(code, refusal.to_string(), Bytes::from_static(refusal.remedy().as_bytes()))
+    rpc::refused(code, refusal.reason(), refusal.remedy())
 }

@@ -18,10 +18,12 @@ use proto::v1::{
     CallStarted, CheckPbxRequest, ConnectorRights, ListPbxsRequest, Pbx, PbxCheck, PbxLink, PbxList,
     PbxRemoved, RemovePbxRequest, SetPbxRequest, StartCallRequest,
 };
+use reasons::Reason;
+use rpc::refused;
 use rpc::v1::pbxs_server::Pbxs;
 use sip::PbxKind;
 use subscription_manager::metrics::FULL;
-use subscription_manager::office::{ApiLink, ReaderViews, addresses, audit, checked_write, refused};
+use subscription_manager::office::{ApiLink, ReaderViews, addresses, audit, checked_write};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tonic::{Code, Request, Response, Status};
@@ -100,7 +102,7 @@ impl Pbxs for PbxsService {
             if before.is_empty() && added >= api.integrations.pbx_settings().limits.stored {
                 counter!(FULL, "bound" => "pbxs").increment(1);
                 let hint = "remove one, or ask the operator to raise `limits.pbxs`";
-                return Err(refused(Code::FailedPrecondition, "the limit of PBXs is reached".into(), hint));
+                return Err(refused(Code::FailedPrecondition, "the limit of PBXs is reached", hint));
             }
             Ok(document.into())
         };
@@ -146,7 +148,10 @@ impl Pbxs for PbxsService {
         let rights = rights.unwrap_or_default();
         let domain = opened(&rights, &domain)?;
         if api.system.leading().is_none() {
-            return Err(Status::unavailable("only the leader checks PBXs; retry in a few seconds"));
+            return Err(rpc::status(
+                Code::Unavailable,
+                Reason::from("only the leader checks PBXs").and(reasons::retry_soon()),
+            ));
         }
         catch_up_integrations(&self.link).await?;
         let pbx = if settings.is_empty() {
@@ -164,10 +169,8 @@ impl Pbxs for PbxsService {
         let write = checked_write(&self.link, &request)?;
         let deadline = Instant::now() + time_left(&write, api).unwrap_or_default();
         let StartCallRequest { user, number, is_pickup } = request.into_inner();
-        let resolved = self
-            .link
-            .resolve(addresses::presentity(&user, &api.domains()?).map_err(Status::invalid_argument)?)
-            .await?;
+        let resolved =
+            self.link.resolve(addresses::presentity(&user, &api.domains()?).map_err(rpc::invalid)?).await?;
         api.known_catalogue()
             .check_active(resolved.main.domain())
             .map_err(subscription_manager::office::refusal)?;
@@ -187,7 +190,7 @@ impl Pbxs for PbxsService {
         if let Some(picked) = picked
             && views.view(picked.clone()).await?.0 != WatcherStatus::Active
         {
-            let error = format!("{} may not watch {}", resolved.main.uri(), picked.uri());
+            let error = reasons::not_watching(&resolved.main.uri(), &picked.uri());
             return Err(refused(
                 Code::PermissionDenied,
                 error,
@@ -214,7 +217,7 @@ impl Pbxs for PbxsService {
         let link = self.link.clone();
         // A client that closes its connection must not keep its call out of the audit log.
         let started = runtime::spawn(async move {
-            let answer = answer.await.map_err(|_| Status::deadline_exceeded("the PBX did not answer"));
+            let answer = answer.await.map_err(|_| rpc::status(Code::DeadlineExceeded, reasons::pbx_silent()));
             let started = answer.and_then(|answer| answer.map_err(call_refused));
             let is_refused = started.as_ref().is_err_and(|status| status.code() != Code::DeadlineExceeded);
             if is_audited && !is_refused {
@@ -325,11 +328,11 @@ fn check_settable(api: &OfficeApi, domain: &str) -> Result<(), Status> {
 }
 
 fn of_operator(hint: &'static str) -> Status {
-    refused(Code::PermissionDenied, "the operator has entered this PBX".into(), hint)
+    refused(Code::PermissionDenied, "the operator has entered this PBX", hint)
 }
 
 fn no_pbx(domain: &str) -> Status {
-    refused(Code::NotFound, format!("{domain:?} has no PBX"), "`GET /v1/pbxs` lists them")
+    refused(Code::NotFound, format!("{domain:?} has no PBX"), reasons::list_pbxs())
 }
 
 /// Returns the domain as it is stored, if the rights cover it.
@@ -372,7 +375,7 @@ fn listed(api: &OfficeApi, domain: &str, entry: &Integration<LocatedPbx>, groups
         Ok(_)
             if tenancy.is_suspended(domain) && entry.domains().all(|domain| tenancy.is_suspended(domain)) =>
         {
-            "the service for this customer is suspended".to_owned()
+            reasons::customer_suspended().to_string()
         }
         Ok(_) => String::new(),
         Err(problem) => problem.clone(),
@@ -413,7 +416,7 @@ fn bad_request(bad: &BadPbx, author: PbxAuthor) -> Status {
     let hint = match (bad, author) {
         (BadPbx::Invalid(_), _) => return Status::invalid_argument(bad.to_string()),
         (BadPbx::ForOperators(_), PbxAuthor::Tenant) => {
-            return refused(Code::PermissionDenied, bad.to_string(), "leave it out, or ask the operator");
+            return refused(Code::PermissionDenied, bad.reason(), "leave it out, or ask the operator");
         }
         (BadPbx::ForOperators(_), PbxAuthor::Operator) => "a tenant has entered this PBX; remove it first",
         (BadPbx::Private(..), PbxAuthor::Tenant) => {
@@ -423,35 +426,29 @@ fn bad_request(bad: &BadPbx, author: PbxAuthor) -> Status {
             "a tenant has entered this PBX; remove it first, or add the network to `pbx_networks` of the tenant"
         }
     };
-    refused(Code::InvalidArgument, bad.to_string(), hint)
+    refused(Code::InvalidArgument, bad.reason(), hint)
 }
 
 fn call_refused(refusal: CallRefusal) -> Status {
     let (code, hint) = match refusal {
         CallRefusal::Disabled | CallRefusal::PickupDisabled => {
-            (Code::FailedPrecondition, "enable it in the settings of the PBX")
+            (Code::FailedPrecondition, reasons::enable_calls())
         }
         CallRefusal::BadNumber | CallRefusal::UnclearNumber(_) => {
-            (Code::InvalidArgument, "send the number as the phone would dial it")
+            (Code::InvalidArgument, "send the number as the phone would dial it".into())
         }
-        CallRefusal::NotAllowed(_) => (Code::PermissionDenied, "dial it at the phone, or have it added"),
-        CallRefusal::NoExtension => (
-            Code::FailedPrecondition,
-            "give the account the extension as an alias; with AMI check `ami.contexts`",
-        ),
+        CallRefusal::NotAllowed(_) => (Code::PermissionDenied, reasons::dial_or_add()),
+        CallRefusal::NoExtension => (Code::FailedPrecondition, reasons::call_alias()),
         CallRefusal::TooOften(_) => {
             counter!(FULL, "bound" => "pbx_calls").increment(1);
-            (Code::ResourceExhausted, "wait, then send it again")
+            (Code::ResourceExhausted, reasons::wait())
         }
         CallRefusal::NotConnected => {
-            (Code::Unavailable, "no call was started; `GET /v1/pbxs` shows the state of the PBX")
+            (Code::Unavailable, "no call was started; `GET /v1/pbxs` shows the state of the PBX".into())
         }
-        CallRefusal::Refused(_) => (
-            Code::FailedPrecondition,
-            "check `calls` of the control link; an AMI user needs `write = originate`",
-        ),
+        CallRefusal::Refused(_) => (Code::FailedPrecondition, reasons::call_rights()),
     };
-    let mut status = refused(code, refusal.to_string(), hint);
+    let mut status = refused(code, refusal.reason(), hint);
     if let CallRefusal::TooOften(seconds) = refusal {
         status.metadata_mut().insert("vedette-retry-after", seconds.into());
     }

@@ -9,9 +9,10 @@ use metrics::counter;
 use pbx::StoredPbx;
 use placement::{GroupId, PresentityKey, Slot};
 use presence_agent::api::{ApiRequest, Write};
+use reasons::Reason;
 use subscription_manager::call;
 use subscription_manager::office::refusal;
-use tonic::Status;
+use tonic::{Code, Status};
 use tracing::warn;
 
 use crate::metrics::USAGE_COUNTS;
@@ -71,7 +72,10 @@ pub async fn stored_in(link: &OfficeLink, domain: &str) -> Result<BTreeSet<Prese
         stored.extend(call!(link, group, ApiRequest::StoredIn(domain.to_owned()), Addresses(keys)));
     }
     if api.all_groups().await != (groups, true) {
-        return Err(Status::unavailable("a group is being split; retry in a few seconds"));
+        return Err(rpc::status(
+            Code::Unavailable,
+            Reason::from("a group is being split").and(reasons::retry_soon()),
+        ));
     }
     Ok(stored)
 }
@@ -83,7 +87,10 @@ pub fn documents_of(
 ) -> Result<Vec<(PresentityKey, DocumentKind)>, Status> {
     let catalogue = api.catalogue()?.tenancy.catalogue;
     if catalogue.documents().unmoved_slots() > 0 {
-        return Err(Status::unavailable("the upgrade is still moving documents; retry in a few seconds"));
+        return Err(rpc::status(
+            Code::Unavailable,
+            Reason::from("the upgrade is still moving documents").and(reasons::retry_soon()),
+        ));
     }
     let mut own = Vec::new();
     for (key, kind, stored) in catalogue.documents().iter() {

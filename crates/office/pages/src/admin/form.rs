@@ -9,7 +9,7 @@ use axum::response::IntoResponse;
 use http_api::json::PbxCheck;
 
 use super::link;
-use crate::visitor::{Answer, Fields, explained, rendered, sentence};
+use crate::visitor::{Answer, Fields, capitalised, explained, rendered};
 
 pub struct Form {
     pub base: BasePath,
@@ -182,7 +182,7 @@ impl Outcome {
         match warning {
             "" => Outcome::done(done, path, parameters),
             _ => Outcome::Show(Box::new(Form {
-                warning: in_office_words(&sentence(warning)),
+                warning: in_office_words(&capitalised(warning)),
                 ..Form::noting(NOTICES[done as usize].1)
             })),
         }

@@ -17,7 +17,6 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use http_api::json;
 use http_api::query::ImportQuery;
-use provisioning::ImportPlan;
 use provisioning::RowAction;
 use sha2::{Digest, Sha256};
 use sheets::SheetColumn;
@@ -30,7 +29,7 @@ use super::upload::Upload;
 use super::{Scope, Visit};
 use crate::frame::Frame;
 use crate::session::escape;
-use crate::visitor::{Answer, Fields, lasts, sentence};
+use crate::visitor::{Answer, Fields, capitalised, lasts};
 
 /// The largest file that a preview carries, in bytes.
 const MAX_KEPT_BYTES: usize = 2 << 20;
@@ -222,8 +221,8 @@ async fn finish(mut import: Import) -> Result<Form, ApiError> {
     import.finish().await?;
     let mut form = Form::noting(format!("The import is complete: {}.", import.counts(false).summary()));
     // An answer has consequences that the preview, which was made before the answer, has not shown.
-    let warnings = import.warnings.iter().filter(|warning| !ImportPlan::repeats_question(warning));
-    form.warning = warnings.map(|warning| sentence(warning)).collect::<Vec<_>>().join(" ");
+    let warnings = import.warnings.iter().filter(|warning| !import.repeated_questions.contains(warning));
+    form.warning = warnings.map(|warning| capitalised(warning)).collect::<Vec<_>>().join(" ");
     Ok(form)
 }
 

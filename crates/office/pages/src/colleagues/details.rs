@@ -129,8 +129,8 @@ impl DetailsPage {
 async fn one(pages: &Pages, caller: &Caller, who: &PresentityKey) -> Result<(Subject, Shown), ApiError> {
     let service = &pages.service;
     let missing = || {
-        let error = format!("{who} is not among the people whom you may see");
-        ApiError::new(StatusCode::NOT_FOUND, error, "search among the colleagues")
+        let error = reasons::colleague_hidden(&who);
+        ApiError::new(StatusCode::NOT_FOUND, error, reasons::colleague_search())
     };
     let slots = entries_of(pages, caller, &format!("{PARKING}@{}", who.domain())).await;
     let mut subject = if slots.contains(who) { Subject::ParkingSlot } else { Subject::Address };
@@ -169,8 +169,8 @@ async fn meant(
     let (_, shown) = one(pages, caller, who).await?;
     let called = fields.get("called");
     if !called.is_empty() && called != shown.title() {
-        let error = format!("{who} has changed from {called} to {}, so nothing was done", shown.title());
-        return Err(ApiError::new(StatusCode::CONFLICT, error, "repeat it if you mean this person"));
+        let error = reasons::colleague_changed(&who, &called, &shown.title());
+        return Err(ApiError::new(StatusCode::CONFLICT, error, reasons::colleague_repeat()));
     }
     Ok(shown)
 }
@@ -191,21 +191,18 @@ pub async fn call(pages: Shared, visitor: Visitor, headers: HeaderMap, body: Byt
     let caller = &visitor.caller;
     let is_pickup = fields.get("do") == "pickup";
     let started = async {
-        let no_phone = || ApiError::forbidden("a token has no phone", "log in as a person");
+        let no_phone = || ApiError::forbidden(reasons::token_phone(), reasons::as_person());
         let own = caller.own_address().ok_or_else(no_phone)?;
         if own.domain() != who.domain() {
-            return Err(ApiError::forbidden(
-                "the person has the PBX of another domain",
-                "dial the number at your phone",
-            ));
+            return Err(ApiError::forbidden(reasons::other_pbx(), reasons::dial()));
         }
         let shown = meant(&pages, caller, &who, &fields).await?;
         // A status of higher precedence hides the ringing.
         if is_pickup && Status::parse(shown.status).is_some_and(|status| status > Status::Ringing) {
             return Err(ApiError::new(
                 StatusCode::CONFLICT,
-                "the phone no longer rings",
-                "call the person instead",
+                reasons::colleague_silent(),
+                reasons::colleague_call(),
             ));
         }
         pages.service.pbxs.start_call(caller, own, number(&shown), is_pickup).await?;

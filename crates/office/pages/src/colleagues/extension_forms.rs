@@ -29,8 +29,8 @@ pub(super) async fn submit(pages: Shared, visitor: Visitor, body: Bytes) -> Answ
     // The steps below ask about accounts, so the right comes first.
     pages.service.documents.check_writer(caller, &list).await?;
     if catalogue::is_list_name(&list.user()) {
-        let error = format!("{list} follows the directory");
-        return Err(ApiError::bad_request(error, "change the people there").into());
+        let error = reasons::list_follows_directory(&list);
+        return Err(ApiError::bad_request(error, reasons::change_people_there()).into());
     }
     let (added, removed) = if fields.get("do") == "add" {
         (typed_entries(&pages, caller, &list, fields.get("address")).await?, BTreeSet::new())
@@ -89,7 +89,7 @@ fn changed(
     removed: &BTreeSet<PresentityKey>,
 ) -> Result<Bytes, ApiError> {
     let mut entries = resource_lists::parse_stored(document).map_err(|bad| {
-        ApiError::new(StatusCode::BAD_GATEWAY, format!("the stored list cannot be read: {bad}"), "replace it")
+        ApiError::new(StatusCode::BAD_GATEWAY, reasons::stored_list_unread(&bad), "replace it")
     })?;
     let count = entries.len();
     let key = |entry: &ResourceEntry| document_kinds::lists::key(&entry.uri, list.domain());
@@ -97,8 +97,8 @@ fn changed(
     let mut present: BTreeSet<_> = entries.iter().map(key).collect();
     entries.extend(added.iter().filter(|entry| present.insert(key(entry))).cloned());
     if entries.len() == count {
-        let hint = "add people who are not in it, or remove people who are";
-        return Err(ApiError::bad_request("the list would stay the same", hint));
+        let hint = reasons::change_list();
+        return Err(ApiError::bad_request(reasons::list_unchanged(), hint));
     }
     Ok(document_kinds::lists::list(&entries, list.domain()).into())
 }

@@ -28,8 +28,8 @@ pub fn cookie(favourites: &[String], is_https: bool) -> Result<HeaderValue, ApiE
         favourites.iter().map(|address| form_urlencoded::byte_serialize(address.as_bytes()).collect());
     let value = escaped.collect::<Vec<String>>().join("&");
     let too_many = || {
-        let error = format!("{} favourites are more than a browser keeps", favourites.len());
-        ApiError::bad_request(error, "remove a favourite first")
+        let error = reasons::colleague_favourites(&favourites.len());
+        ApiError::bad_request(error, reasons::colleague_remove())
     };
     if favourites.len() > MAX_FAVOURITES || value.len() > MAX_COOKIE_BYTES {
         return Err(too_many());

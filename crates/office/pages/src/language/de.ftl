@@ -595,7 +595,7 @@ refusal-check-password = prüfen Sie das Passwort; versuchen Sie es in { $second
 refusal-changed-by-others = jemand anderes ändert diese Einstellungen gerade
 refusal-no-leader = die Server nehmen gerade keine Änderungen an; es wurde nichts geändert
 refusal-restarting = der Server wird gerade gestartet oder beendet
-refusal-no-majority = der Server erreicht die anderen Server nicht
+refusal-no-majority = der Server kommt nicht nach oder erreicht die anderen Server nicht
 refusal-leaderless = die Server mit diesen Daten sind gerade nicht bereit
 refusal-overloaded = der Server ist überlastet
 refusal-billing = die Kontenverwaltung antwortet nicht
@@ -736,3 +736,19 @@ refusal-stray-number = { $value } enthält { $number }, das weder Datum noch Uhr
 refusal-stray-sign = { $value } enthält { $sign }, wo ein Datum, ein Tag oder eine Uhrzeit stehen muss
 refusal-only-month = { $value } hat einen Monat ohne Tag
 refusal-large-number = { $value } enthält eine zu große Zahl
+refusal-pattern-remedy = {""}
+
+## Refusals that the pages seldom show
+
+refusal-no-manager = kein Manager antwortet ({ $addresses })
+refusal-retry-soon = versuchen Sie es in einigen Sekunden erneut
+refusal-request-rate = es gibt mehr Anfragen, als `http.rate` erlaubt
+refusal-start-newer-release = starten Sie dort die neuere Version und schließen Sie das Upgrade erneut ab
+refusal-list-pbxs = `GET /v1/pbxs` listet sie auf
+refusal-list-connectors = `GET /v1/connectors` listet sie auf
+refusal-list-tenants = `GET /v1/tenants` listet sie auf
+refusal-name-pbx-domain = nennen Sie die der Telefonanlage mit `domain`
+refusal-operator-field = `{ $field }` gilt nur für eine Telefonanlage, die der Betreiber einträgt
+refusal-operator-state = den Zustand des Clusters sieht nur der Betreiber
+refusal-put-calendar = `PUT /v1/calendars/{ $uri }` legt einen an
+refusal-find-people = `GET /v1/people?search=` findet Personen, und `POST /v1/people` legt eine Person an

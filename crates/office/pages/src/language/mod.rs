@@ -56,6 +56,11 @@ pub fn t(id: &'static str) -> Phrase {
     Phrase { texts: Language::current().texts, id, values: Vec::new(), count: None }
 }
 
+/// Returns all English texts as a file to translate.
+pub fn english_source() -> &'static str {
+    texts::ENGLISH_FILE.source()
+}
+
 impl Languages {
     /// Returns the built-in languages and those of the provider's files.
     pub fn load(files: &[PathBuf]) -> Result<Languages, ApiStartError> {

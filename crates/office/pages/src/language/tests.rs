@@ -2,8 +2,9 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use super::refusals::{PATTERNS, PREFIX};
-use super::texts::{ENGLISH_FILE, GERMAN_FILE, MAX_BYTES, ids, messages, variables};
+use reasons::{Clause, ClauseCode, Reason};
+
+use super::texts::{ENGLISH_FILE, GERMAN_FILE, MAX_BYTES, id_of_clause, ids, messages, variables};
 use super::*;
 
 const UNTRANSLATED: &str = "technische Meldung für Ihren Administrator";
@@ -34,7 +35,8 @@ fn no_text_is_missing_or_unused() {
     let literals: BTreeSet<_> = code.split('"').collect();
 
     let missing = &called - &known;
-    let unused: Vec<_> = known.difference(&literals).filter(|id| !id.starts_with(PREFIX)).collect();
+    let of_clauses: BTreeSet<_> = ClauseCode::definitions().map(|(code, _)| id_of_clause(code)).collect();
+    let unused: Vec<_> = known.difference(&literals).filter(|id| !of_clauses.contains(**id)).collect();
 
     assert!(called.contains("me-title"), "the calls are found");
     assert!(missing.is_empty(), "en.ftl lacks {missing:?}");
@@ -42,25 +44,49 @@ fn no_text_is_missing_or_unused() {
 }
 
 #[test]
-fn each_translated_refusal_has_the_words_of_the_code() {
-    let code = sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."));
-    let joined: String = code.split("\\\n").map(str::trim_start).collect();
-    let lines: Vec<_> = joined.lines().filter(|line| line.contains('"')).map(str::trim).collect();
-    let code = lines.concat().replace("\\\"", "\"");
+fn the_text_of_a_clause_names_only_arguments_of_that_clause() {
+    for (code, english) in ClauseCode::definitions() {
+        let arguments: BTreeSet<_> = english.split(['{', '}']).skip(1).step_by(2).collect();
+        let id = id_of_clause(code);
 
-    let is_in_code = |literal: &String| code.contains(literal.trim());
-    let outdated = PATTERNS.iter().filter(|pattern| !pattern.literals.iter().all(is_in_code));
-    let outdated: Vec<_> = outdated.map(|pattern| pattern.id).collect();
-
-    assert!(outdated.is_empty(), "the code has other words than {outdated:?}");
-    for message in messages(&ENGLISH_FILE).filter(|message| message.id.name.starts_with(PREFIX)) {
-        let pattern = PATTERNS.iter().find(|pattern| pattern.id == message.id.name).expect(message.id.name);
-        assert!(variables(message).iter().all(|name| pattern.variables.contains(name)), "{}", pattern.id);
+        for file in [&*ENGLISH_FILE, &*GERMAN_FILE] {
+            let text = messages(file).find(|message| message.id.name == id).expect(code);
+            assert!(variables(text).is_subset(&arguments), "{id} has only {arguments:?}");
+        }
     }
 }
 
 #[test]
-fn each_refusal_of_the_translated_pages_and_of_the_parsers_of_their_fields_has_a_text() {
+fn some_rule_makes_each_clause() {
+    let code = sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."));
+    let calls = code.split("reasons::").filter_map(|rest| rest.split_once('('));
+    let called: BTreeSet<_> = calls.map(|(name, _)| name).collect();
+
+    let names = ClauseCode::definitions().map(|(name, _)| name);
+    let unused: Vec<_> = names.filter(|name| !called.contains(name)).collect();
+
+    assert!(unused.is_empty(), "no rule makes {unused:?}");
+}
+
+#[test]
+fn an_operators_file_for_0_5_0_translates_each_clause_with_its_variables() {
+    let mut file = "language-name = X\n".to_owned();
+    for line in include_str!("tests/released_clauses.txt").lines() {
+        let mut words = line.split(' ');
+        let id = words.next().unwrap();
+        let variables: String = words.map(|name| format!(" {{ ${name} }}")).collect();
+        assert!(ids(&ENGLISH_FILE).contains(id), "{id} is gone");
+        file += &format!("{id} = <{id}{variables}>\n    .original = as it was\n");
+    }
+
+    let french = language(Arc::new(Texts::parse("fr", file.as_bytes()).unwrap()));
+
+    let forbidden = call_rules::BadRules::Forbidden("0043".into()).reason();
+    assert_eq!(french.within(|| translated(&forbidden)), "<refusal-forbidden 0043>; <refusal-other-target>");
+}
+
+#[test]
+fn each_refusal_of_the_translated_pages_and_of_the_parsers_of_their_fields_has_a_code() {
     let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let mut code = String::new();
     for (folder, names) in [
@@ -71,22 +97,18 @@ fn each_refusal_of_the_translated_pages_and_of_the_parsers_of_their_fields_has_a
     ] {
         code.extend(names.split(' ').map(|name| sources(&crates.join(folder).join(name))));
     }
-    let german = language(GERMAN.clone());
-    let is_translated = |text: &str| !german.within(|| translated(text)).contains(UNTRANSLATED);
+
     let is_word = |word: &&str| !word.is_empty() && word.chars().all(char::is_alphabetic);
 
     let lines = code.lines().filter(|line| !line.trim_start().starts_with("//") && !line.contains("'\"'"));
     let literals = lines.flat_map(|line| line.split('"').skip(1).step_by(2));
-    // A literal may continue another refusal.
-    let literals = literals.map(|text| text.trim_start_matches("{}; "));
+
     let sentences = literals.filter(|text| text.split(' ').filter(is_word).count() > 2);
-    // Messages of the log begin with a capital. The reason of a parser follows the typed value.
-    let refusals = sentences.filter(|text| !text.starts_with(char::is_uppercase));
-    let missing: Vec<_> =
-        refusals.filter(|text| !is_translated(text) && !is_translated(&format!("1 {text}"))).collect();
+    // Messages of the log begin with a capital.
+    let without_code: Vec<_> = sentences.filter(|text| !text.starts_with(char::is_uppercase)).collect();
 
     assert_eq!(
-        missing,
+        without_code,
         ["the provider refused the log-in ({code}) {}"],
         "only the audit log shows that text"
     );
@@ -94,22 +116,55 @@ fn each_refusal_of_the_translated_pages_and_of_the_parsers_of_their_fields_has_a
 
 #[test]
 fn a_refusal_is_translated_by_clauses_and_keeps_what_the_user_typed() {
-    let german = |text: &str| language(GERMAN.clone()).within(|| translated(text));
-    let forbidden = call_rules::BadRules::Forbidden("0043".into()).to_string();
+    let forbidden = call_rules::BadRules::Forbidden("0043".into()).reason();
+    let typed = reasons::zone().about(&"ä; choose another target; { $x }").and("something new");
 
     assert_eq!(
         german(&forbidden),
         "Ihre Firma erlaubt keine Weiterleitung an 0043; wählen Sie ein anderes Ziel"
     );
-    assert_eq!(translated(&forbidden), forbidden, "on the pages of administrators");
+    assert_eq!(translated(&forbidden), forbidden.to_string(), "on the pages of administrators");
     assert_eq!(
-        german("something: new: correct the request and send it again"),
-        format!("{UNTRANSLATED}: „something: new“")
+        german(&typed),
+        format!("ä; choose another target; {{ $x }} ist keine Zeitzone; {UNTRANSLATED}: „something new“")
     );
+}
+
+#[test]
+fn clauses_without_a_known_code_or_without_their_arguments_are_quoted_together() {
+    let clause =
+        |code: &str| Reason(vec![Clause { code: code.into(), text: code.into(), ..Clause::default() }]);
+    let of_older_manager = Reason::from(reasons::resume().to_string());
+
+    let reason = of_older_manager.and(clause("of_later_release")).because(clause("not_served"));
+
     assert_eq!(
-        german(r#""ä\"; choose another target; { $x }" is not a time zone; something new"#),
-        r#""ä\"; choose another target; { $x }" ist keine Zeitzone; technische Meldung für Ihren Administrator: „something new“"#
+        german(&reason.because(reasons::send_again())),
+        format!("{UNTRANSLATED}: „ask your provider to resume it; of_later_release: not_served“")
     );
+}
+
+#[test]
+fn the_refusals_of_the_fields_of_call_rules_keep_their_codes() {
+    for (rules, words) in [
+        (r#"{"time_zone":"Wien"}"#, "ist keine Zeitzone"),
+        (r#"{"forward":{"default":{"no_answer":{"to":"1","after":"700"}}}}"#, "600"),
+        (r#"{"forward":{"default":{"no_answer":{"to":"1","after":"soon"}}}}"#, "soon"),
+        (r#"{"ring_through":"_1[]"}"#, "[1-5]"),
+        (r#"{"ring_through":"a@"}"#, "a@"),
+        (r#"{"do_not_disturb":{"hours":"1.2.2027"}}"#, "2027-02-01"),
+        (r#"{"forward":{"default":{"always":"me@lab.test"}}}"#, "me@lab.test"),
+    ] {
+        let reason =
+            match call_rules::CallRules::parse_for(rules.as_bytes(), &["sip:me@lab.test"]).unwrap_err() {
+                call_rules::BadRules::Field(_, reason) => reason,
+                bad => bad.reason(),
+            };
+
+        let shown = german(&reason);
+
+        assert!(shown.contains(words) && !shown.contains(UNTRANSLATED), "{shown}");
+    }
 }
 
 #[test]
@@ -144,6 +199,10 @@ fn a_bad_file_is_refused_with_its_cause() {
 
         assert!(refusal.contains(cause), "{cause}: {refusal}");
     }
+}
+
+fn german(reason: &Reason) -> String {
+    language(GERMAN.clone()).within(|| translated(reason))
 }
 
 fn language(texts: Arc<Texts>) -> Language {

@@ -12,6 +12,7 @@ use std::sync::{Arc, LazyLock};
 use fluent_bundle::concurrent::FluentBundle;
 use fluent_bundle::{FluentArgs, FluentError, FluentResource};
 use fluent_syntax::ast::{Entry, Expression, InlineExpression, Message, Pattern, PatternElement};
+use reasons::ClauseCode;
 use tracing::warn;
 use unic_langid::LanguageIdentifier;
 
@@ -24,8 +25,7 @@ const NAME: &str = "language-name";
 /// The numbers with which a text is tried. They select the usual plural forms.
 const TRIED_COUNTS: [u32; 7] = [0, 1, 2, 3, 5, 11, 100];
 
-pub static ENGLISH_FILE: LazyLock<Arc<FluentResource>> =
-    LazyLock::new(|| built_in_file(include_str!("en.ftl")));
+pub static ENGLISH_FILE: LazyLock<Arc<FluentResource>> = LazyLock::new(english_file);
 pub static GERMAN_FILE: LazyLock<Arc<FluentResource>> =
     LazyLock::new(|| built_in_file(include_str!("de.ftl")));
 pub static ENGLISH: LazyLock<Arc<Texts>> = LazyLock::new(|| built_in("en"));
@@ -105,6 +105,10 @@ impl Texts {
 
     pub fn name(&self) -> String {
         self.format(NAME, &FluentArgs::new(), &mut Vec::new())
+    }
+
+    pub fn has(&self, id: &str) -> bool {
+        self.bundle.has_message(id)
     }
 
     /// Returns the id if there is no such text.
@@ -205,6 +209,25 @@ fn parse_file(bytes: &[u8]) -> Result<FluentResource, BadLanguageFile> {
         let line = source.bytes().take(start).filter(|byte| *byte == b'\n').count() + 1;
         BadLanguageFile::Syntax { line, reason: errors.first().map(ToString::to_string).unwrap_or_default() }
     })
+}
+
+/// Returns the id of the text of a clause: `refusal-not-served` for `not_served`.
+pub fn id_of_clause(code: &str) -> String {
+    format!("refusal-{}", code.replace('_', "-"))
+}
+
+/// Returns `en.ftl`, and after it the API's words of each clause for which that file has no plainer words.
+fn english_file() -> Arc<FluentResource> {
+    let own = built_in_file(include_str!("en.ftl"));
+    let own_ids = ids(&own);
+    let mut source = own.source().to_owned();
+    for (code, english) in ClauseCode::definitions() {
+        let id = id_of_clause(code);
+        if !own_ids.contains(id.as_str()) {
+            source += &format!("{id} = {}\n", english.replace('{', "{ $").replace('}', " }"));
+        }
+    }
+    built_in_file(&source)
 }
 
 /// A test checks the syntax of the built-in files.

@@ -58,10 +58,9 @@ pub async fn set_password(pages: Shared, visitor: Visitor, body: Bytes) -> Answe
             let user = User::Person(address.clone());
             return Ok(begin_session(&pages, &visitor, user, "password", "/account?done=password").await?);
         }
-        Err(error) if error.status() == StatusCode::NOT_FOUND => ApiError::forbidden(
-            "the present password is wrong",
-            "write that of these pages, not that of your phone",
-        ),
+        Err(error) if error.status() == StatusCode::NOT_FOUND => {
+            ApiError::forbidden(reasons::login_present_wrong(), reasons::login_not_of_phone())
+        }
         Err(error) => error,
     };
     let page = AccountPage { problem: problem(&error), ..account_page(&pages, &visitor).await? };
@@ -131,6 +130,6 @@ async fn account_page(pages: &Pages, visitor: &Visitor) -> Result<AccountPage, R
 }
 
 fn own_address(visitor: &Visitor) -> Result<&PresentityKey, Refusal> {
-    let refusal = || ApiError::forbidden("a token has no account", "log in as a person").into();
+    let refusal = || ApiError::forbidden(reasons::login_token(), reasons::as_person()).into();
     visitor.logged_in().and_then(|_| visitor.person().ok_or_else(refusal))
 }

@@ -30,7 +30,7 @@ pub async fn check(
     password: &str,
 ) -> Result<(User, &'static str), ApiError> {
     if account.is_empty() || password.is_empty() {
-        return Err(ApiError::bad_request("the account or the password is missing", "write both"));
+        return Err(ApiError::bad_request(reasons::login_missing(), reasons::login_write_both()));
     }
     let address = service.addresses.user_for(guest, account)?;
     let has_domain = account.contains('@');
@@ -46,12 +46,8 @@ pub async fn check(
     let with_domain = |error: ApiError| match has_domain || error.status() != StatusCode::FORBIDDEN {
         true => error,
         false => ApiError::forbidden(
-            &format!(
-                "{}; in another domain than {}, write the account with its domain",
-                error.reason(),
-                address.domain()
-            ),
-            "check both",
+            error.reason().clone().and(reasons::login_other_domain(&address.domain())),
+            reasons::login_check_both(),
         ),
     };
     match (refusal.code(), of_phone.map_err(with_domain)) {
@@ -69,11 +65,11 @@ pub async fn check(
         // The domain of a mail address need not be served.
         (Code::NotFound, Err(error)) if error.status() == StatusCode::BAD_REQUEST => {
             refused("password");
-            Err(ApiError::forbidden(refusal.message(), "check both"))
+            Err(ApiError::forbidden(ApiError::from(refusal).reason().clone(), reasons::login_check_both()))
         }
         // The password of the pages was not checked, and may be right.
         (Code::ResourceExhausted, Err(_)) => {
-            Err(ApiError::busy(refusal.message(), "try again in a few seconds"))
+            Err(ApiError::busy(ApiError::from(refusal).reason().clone(), reasons::login_in_seconds()))
         }
         (Code::Unavailable | Code::DeadlineExceeded, Err(error))
             if matches!(error.status(), StatusCode::BAD_REQUEST | StatusCode::FORBIDDEN) =>
@@ -124,7 +120,7 @@ async fn by_digest(
             .filter_map(|challenge| answer(challenge, &address.user(), password, &cnonce));
         authorization = answers.take(1).collect();
     }
-    Err(ApiError::busy("no manager accepts an answer to its challenge", "try again"))
+    Err(ApiError::busy(reasons::challenge(), reasons::login_try_again()))
 }
 
 /// Returns the Authorization header that answers a challenge; `None` if its algorithm is not supported.

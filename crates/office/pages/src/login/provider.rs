@@ -131,7 +131,7 @@ pub async fn finish(pages: Shared, visitor: Visitor, headers: HeaderMap, query: 
         }
         Err(error) => {
             let reason = match query.get("error") {
-                "" => error.reason().to_owned(),
+                "" => error.reason().to_string(),
                 code => {
                     format!("the provider refused the log-in ({code}) {}", query.get("error_description"))
                 }
@@ -174,10 +174,10 @@ fn check_no_error(code: &str) -> Result<(), ApiError> {
     let is_code = code.len() <= 40 && code.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_');
     let reason = match code {
         "" => return Ok(()),
-        "access_denied" => "the log-in was cancelled or refused at the provider".to_owned(),
-        _ => format!("the provider refused the log-in ({})", if is_code { code } else { "unknown error" }),
+        "access_denied" => reasons::login_cancelled(),
+        _ => reasons::login_refused(&if is_code { code } else { "unknown error" }),
     };
-    Err(ApiError::forbidden(&reason, "try again, or ask your administrator"))
+    Err(ApiError::forbidden(reason, reasons::login_try_or_ask()))
 }
 
 /// Shows the page on which the log-in began, so that the next attempt has the invitation too.

@@ -14,10 +14,11 @@ use api::rest::calls::{self, checked};
 use api::service::ApiService;
 use axum::body::Bytes;
 use axum::http::StatusCode;
-use call_rules::{BadRules, ForwardTarget};
+use call_rules::ForwardTarget;
 use document_kinds::DocumentKind;
 use placement::PresentityKey;
 use proto::v1;
+use reasons::{ClauseCode, Reason};
 use serde_json::Value;
 
 pub use self::change::BadField;
@@ -84,10 +85,10 @@ pub async fn set(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
 }
 
 /// Returns why a part of a person's call rules probably has no effect; empty if there is no such part.
-pub async fn warning(service: &ApiService, caller: &Caller, who: &PresentityKey) -> Result<String, ApiError> {
+pub async fn warning(service: &ApiService, caller: &Caller, who: &PresentityKey) -> Result<Reason, ApiError> {
     match checked(&service.documents.get(caller, who, DocumentKind::CallRules).await?.document, who) {
         Ok(rules) => Ok(calls::warning(service, who, &rules).await),
-        Err(_) => Ok(String::new()),
+        Err(_) => Ok(Reason::default()),
     }
 }
 
@@ -136,11 +137,11 @@ async fn in_notation(
 
 /// Returns the field with the target that a manager has refused because the tenant forbids it.
 fn forbidden(rules: &Value, error: &ApiError) -> Option<BadField> {
+    let refused = error.reason().argument(ClauseCode::forbidden, "target")?;
     let mut targets = values(rules).into_iter().filter(|(name, _)| is_target(name));
-    targets.find_map(|(name, target)| {
-        let refusal = BadRules::Forbidden(ForwardTarget::read(&target).ok()?.to_string()).to_string();
-        error.to_string().contains(&refusal).then(|| BadField::new(&name, sentence(&refusal)))
-    })
+    let (name, _) =
+        targets.find(|(_, text)| ForwardTarget::read(text).is_ok_and(|target| target.as_str() == refused))?;
+    Some(BadField::new(&name, sentence(error.reason())))
 }
 
 #[cfg(test)]

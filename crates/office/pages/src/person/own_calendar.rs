@@ -6,7 +6,7 @@ use api::rest::calendars::web_url;
 use api::service::ApiService;
 use axum::body::Bytes;
 use axum::http::StatusCode;
-use calendar::UserCalendar;
+use calendar::{LastRead, UserCalendar};
 use document_kinds::DocumentKind;
 use http_api::json::{Health, ShownCalendar};
 use placement::PresentityKey;
@@ -16,6 +16,7 @@ use proto::v1;
 use super::forwarding::{BadField, Field};
 use super::{Refused, back, user_of_form};
 use crate::Shared;
+use crate::language::translated;
 use crate::session::unix_now;
 use crate::view::Moment;
 use crate::visitor::{Answer, Fields, Visitor, see_other, sentence};
@@ -28,6 +29,8 @@ pub struct CalendarFields {
     pub shows_titles: bool,
     /// `None` if the person has no calendar.
     pub health: Option<Health>,
+    /// Has the codes of the sentences in `health`.
+    last_read: LastRead,
 }
 
 impl CalendarFields {
@@ -37,7 +40,8 @@ impl CalendarFields {
         who: &PresentityKey,
     ) -> Result<CalendarFields, ApiError> {
         let stored = parsed(&service.documents.get(caller, who, DocumentKind::Calendar).await?);
-        let UserCalendar { url, do_not_disturb, shows_titles, .. } = stored.clone().unwrap_or_default();
+        let UserCalendar { url, do_not_disturb, shows_titles, last_read, .. } =
+            stored.clone().unwrap_or_default();
         Ok(CalendarFields {
             url: Field {
                 name: URL.to_owned(),
@@ -49,6 +53,7 @@ impl CalendarFields {
             do_not_disturb,
             shows_titles,
             health: stored.and_then(health),
+            last_read: last_read.unwrap_or_default(),
         })
     }
 
@@ -59,6 +64,18 @@ impl CalendarFields {
             self.url.problem = problem;
             (self.do_not_disturb, self.shows_titles) = options(&refused.typed);
         }
+    }
+
+    /// Returns why the last reading failed, in the language of the request.
+    pub fn failure(&self) -> String {
+        let sentence = self.health.as_ref().and_then(|health| health.last_error.as_deref());
+        translated(&self.last_read.reason_of(sentence.unwrap_or_default()))
+    }
+
+    /// Returns what the last reading has passed over, in the language of the request.
+    pub fn remarks(&self) -> Vec<String> {
+        let remarks = self.health.iter().flat_map(|health| &health.passed_over);
+        remarks.map(|remark| sentence(&self.last_read.reason_of(remark))).collect()
     }
 
     pub fn last_success(&self) -> Option<Moment> {
@@ -84,8 +101,8 @@ pub async fn set(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
         }
         let UserCalendar { owner, time_zone, url, .. } = parsed(stored).unwrap_or_default();
         if !stored.document.is_empty() && url.is_empty() && typed.get(URL).is_empty() {
-            let error = "the options of a calendar that was sent as a file change only with the file; send it again, or write an address here";
-            return Err(ApiError::bad_request(error, "see docs/calendars.md"));
+            let error = reasons::calendar_file();
+            return Err(ApiError::bad_request(error, reasons::see_calendars()));
         }
         let (url, (do_not_disturb, shows_titles)) = (web_url(typed.get(URL))?, options(&typed));
         let calendar =
@@ -99,7 +116,7 @@ pub async fn set(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
             let problem = if typed.get(URL).is_empty() {
                 sentence(error.reason())
             } else {
-                sentence(&error.to_string())
+                sentence(&error.reason_and_remedy())
             };
             Refused::at(typed, vec![BadField::new(URL, problem)]).show(&pages, &visitor, &who, error).await
         }

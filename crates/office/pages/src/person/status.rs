@@ -54,15 +54,12 @@ impl StatusChange {
         let status =
             Status::parse(clicked.unwrap_or(fields.get("status"))).filter(|status| CHOICES.contains(status));
         let status =
-            status.ok_or_else(|| ApiError::bad_request("no status is chosen", "choose one of the six"))?;
+            status.ok_or_else(|| ApiError::bad_request(reasons::no_status(), reasons::choose_status()))?;
         let is_former =
             clicked.is_some() && status != Status::Custom && fields.get("note") == fields.get("was-note");
         let note = if is_former { String::new() } else { fields.get("note").to_owned() };
         if status == Status::Custom && note.is_empty() {
-            return Err(ApiError::bad_request(
-                "a custom status needs a text",
-                "write it into the note, then choose Custom",
-            ));
+            return Err(ApiError::bad_request(reasons::custom(), reasons::write_note()));
         }
         let expires = match fields.get("for") {
             "time" => {
@@ -72,18 +69,17 @@ impl StatusChange {
                 }
                 seconds_to_end(fields, session::unix_now()).ok_or_else(|| {
                     let error = match fields.get("day") {
-                        "" => "the time is missing",
-                        _ => "the end is not within the next twelve months",
+                        "" => reasons::no_time(),
+                        _ => reasons::far_day(),
                     };
-                    ApiError::bad_request(error, "choose a time, or a duration")
+                    ApiError::bad_request(error, reasons::choose_time())
                 })?
             }
             "" => 0,
             end if end.starts_with(ENDS) && clicked.is_some() => 0,
             end if end.starts_with(ENDS) => {
                 let left = end[ENDS.len()..].parse().unwrap_or(0_u64).saturating_sub(session::unix_now());
-                let ended =
-                    || ApiError::bad_request("the end of the status has passed", "choose a status again");
+                let ended = || ApiError::bad_request(reasons::status_ended(), reasons::choose_again());
                 Some(left).filter(|left| *left > 0).ok_or_else(ended)?
             }
             duration => notation::duration(duration, TimeUnit::Seconds)?,

@@ -28,6 +28,27 @@ async fn a_page_and_its_refusals_have_the_chosen_language() {
 }
 
 #[tokio::test]
+async fn the_refusal_of_a_manager_reaches_a_page_in_german_and_a_program_with_its_codes() {
+    let (_manager, api) = Api::with_manager().await;
+    let mut browser = Browser::new(&api);
+    let mut chooser = Browser::new(&api);
+    browser.log_in(PASSWORD).await;
+    chooser.send_as("/language", "", &[("language", "de"), ("back", "/me")]).await;
+    browser.cookie = format!("{}; {}", browser.cookie, chooser.cookie);
+
+    let page = browser.send("/me", "/me/status", &[("status", "away"), ("note", &"a".repeat(3_000))]).await;
+    let answer = Client::new().get(api.url("/v1/presence/bob@other.test")).bearer_auth(TOKEN).send().await;
+
+    let page = page.text().await.unwrap();
+    assert!(page.contains("3000 Bytes") && !page.contains("technische Meldung"), "{page}");
+    let body: serde_json::Value = answer.unwrap().json().await.unwrap();
+    let clause = &body["clauses"]["error"][0];
+    assert_eq!(clause["arguments"]["domain"], "\"other.test\"", "{body}");
+    assert_eq!(body["clauses"]["hint"][0]["code"], "send_again", "{body}");
+    assert!(browser.text("/pages/en.ftl").await.contains("\nrefusal-limit = the limit is { $limit }\n"));
+}
+
+#[tokio::test]
 async fn the_file_of_a_provider_adds_a_language_and_no_markup() {
     let (manager, _api) = Api::with_manager().await;
     let folder = tempfile::tempdir().unwrap();

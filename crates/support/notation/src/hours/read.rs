@@ -4,13 +4,12 @@
 //! or without commas. A span from one day to another becomes up to three hours, which every release can store.
 
 use jiff::civil::Date;
+use reasons::Reason;
 
 use super::{ALL_DAYS, Hours, Times};
 use crate::BadInput;
 use crate::tokens::{self, Clock, DAY, DAYS, Flaw, Token, Tokens, clock_text};
 
-const EXAMPLE: &str = "write for example Mon-Fri 08:00-18:00, 22:00-06:00 or 2026-12-24 - 2027-01-06";
-const NO_END: &str = "has a time without an end";
 const NOON: u16 = DAY / 2;
 const WORKDAYS: u8 = 0x1F;
 
@@ -30,13 +29,13 @@ struct Reader<'t> {
 impl Hours {
     /// Reads what a person wrote. The text holds in any of the returned hours.
     pub fn read(text: &str) -> Result<Vec<Hours>, BadInput> {
-        read(text, Origin::Typed).map_err(|flaw| flaw.of(text, EXAMPLE))
+        read(text, Origin::Typed).map_err(|flaw| flaw.of(text, examples()))
     }
 
     /// Reads one line of a stored document. All times without am or pm are on the clock of 24 hours.
     pub fn restored(text: &str) -> Result<Hours, BadInput> {
-        let one = |hours| <[Hours; 1]>::try_from(hours).map_err(|_| Flaw::from("has several hours"));
-        let [hours] = read(text, Origin::Stored).and_then(one).map_err(|flaw| flaw.of(text, EXAMPLE))?;
+        let one = |hours| <[Hours; 1]>::try_from(hours).map_err(|_| Flaw::from(reasons::several_hours()));
+        let [hours] = read(text, Origin::Stored).and_then(one).map_err(|flaw| flaw.of(text, examples()))?;
         Ok(hours)
     }
 
@@ -54,10 +53,7 @@ fn read(text: &str, origin: Origin) -> Result<Vec<Hours>, Flaw> {
         let part = if part.trim() == "24/7" { "daily" } else { part };
         let tokens = tokens::split(part)?;
         if origin == Origin::Typed && is_open_ended(part, &tokens) {
-            return Err(Flaw::new(
-                "has a begin without an end",
-                "write the last day too, as in 2027-01-04 - 2099-12-31",
-            ));
+            return Err(Flaw::new(reasons::open_begin(), reasons::last_day()));
         }
         all.extend(Reader { rest: Tokens(&tokens), origin }.groups()?);
     }
@@ -65,8 +61,8 @@ fn read(text: &str, origin: Origin) -> Result<Vec<Hours>, Flaw> {
         return Err("is empty".into());
     }
     if origin == Origin::Typed && all.iter().any(Hours::never_holds) {
-        let reason = "never holds, because none of its dates is on one of its days";
-        return Err(Flaw::new(reason, "write ; between dates and days that each apply"));
+        let reason = reasons::never_holds();
+        return Err(Flaw::new(reason, reasons::semicolon()));
     }
     Ok(all)
 }
@@ -142,11 +138,11 @@ impl Reader<'_> {
         let mut dates = Vec::new();
         while let Some(first) = self.rest.date()? {
             let last = match self.rest.take('-') {
-                true => self.rest.date()?.ok_or("has a range of dates without an end")?,
+                true => self.rest.date()?.ok_or(reasons::open_dates())?,
                 false => first,
             };
             if last < first {
-                return Err("has dates that end before they begin".into());
+                return Err(reasons::dates_reversed().into());
             }
             dates.push((first, last));
             self.rest.take(',');
@@ -165,7 +161,7 @@ impl Reader<'_> {
                 ALL_DAYS
             } else if let Some(first) = self.rest.day() {
                 let last = match self.rest.take('-') {
-                    true => self.rest.day().ok_or("has a range of days without an end")?,
+                    true => self.rest.day().ok_or(reasons::open_days())?,
                     false => first,
                 };
                 // From Saturday to Monday are three days.
@@ -188,7 +184,7 @@ impl Reader<'_> {
             (_, None, None) => return Ok(None),
             (&[(first, same)], Some(last), _) if first == same && days == 0 => {
                 if last < first {
-                    return Err("has dates that end before they begin".into());
+                    return Err(reasons::dates_reversed().into());
                 }
                 let between =
                     first.tomorrow().ok().zip(last.yesterday().ok()).filter(|(from, to)| from <= to);
@@ -202,18 +198,16 @@ impl Reader<'_> {
                 (on(days), (between != 0).then(|| on(between)), on(1 << last))
             }
             _ => {
-                return Err(
-                    "has a span that does not lead from one day to another day, or date to date".into()
-                );
+                return Err(reasons::mixed_span().into());
             }
         };
-        let to = rest.clock()?.ok_or("has a span whose last day is without a time")?;
+        let to = rest.clock()?.ok_or(reasons::span_time())?;
         rest.take(',');
         self.rest = rest;
         if from.is_either_half {
             let (early, late) = (clock_text(from.minute % NOON), clock_text(from.minute % NOON + NOON));
-            let reason = "is ambiguous: it may begin before or after noon";
-            return Err(Flaw::new(reason, format!("write {early} or {late}")));
+            let reason = reasons::ambiguous().because(reasons::begin_noon());
+            return Err(Flaw::new(reason, reasons::write_either(&early, &late)));
         }
         let (from, to) = (from.minute, to.minute);
         let with = |hours, from, to| (from < to).then(|| Hours { times: vec![Times { from, to }], ..hours });
@@ -221,11 +215,7 @@ impl Reader<'_> {
             true => with(first, from, to).into_iter().collect(),
             false => [with(first, from, DAY), between, with(last, 0, to)].into_iter().flatten().collect(),
         };
-        if span.is_empty() {
-            Err("has a span that does not end after it begins".into())
-        } else {
-            Ok(Some(span))
-        }
+        if span.is_empty() { Err(reasons::span_reversed().into()) } else { Ok(Some(span)) }
     }
 
     /// Returns the ranges of times, and whether a comma follows the last one.
@@ -235,12 +225,12 @@ impl Reader<'_> {
             && let Some(from) = self.rest.clock()?
         {
             if !self.rest.take('-') {
-                return Err(NO_END.into());
+                return Err(reasons::no_end().into());
             }
-            let to = self.rest.clock()?.ok_or(NO_END)?;
+            let to = self.rest.clock()?.ok_or(reasons::no_end())?;
             // "1-5 pm" begins at 13:00, and "9-5 pm" at 9:00.
             if from.has_half && to.is_either_half || to.has_half && from.is_either_half {
-                return Err("has am or pm at only one of two times".into());
+                return Err(reasons::one_am().into());
             }
             if self.origin == Origin::Typed {
                 check_halves(from, to, times.last())?;
@@ -251,7 +241,7 @@ impl Reader<'_> {
                 to => (from.minute, to),
             };
             if from == to || from == DAY {
-                return Err("has times that begin when they end".into());
+                return Err(reasons::same_times().into());
             }
             times.push(Times { from, to });
             has_comma = self.rest.take(',');
@@ -276,8 +266,8 @@ fn check_halves(from: Clock, to: Clock, previous: Option<&Times>) -> Result<(), 
     let is_afternoon = begin < 15 * 60 && begin < end + NOON;
     if to.is_either_half && end <= begin && (begin < NOON + 60 || is_afternoon) && end < NOON {
         let long = if begin == end { text(0, DAY) } else { text(begin, end) };
-        let reason = "is ambiguous: it may end after noon, or on the next morning";
-        return Err(Flaw::new(reason, format!("write {} or {long}", text(begin, end + NOON))));
+        let reason = reasons::ambiguous().because(reasons::end_noon());
+        return Err(Flaw::new(reason, reasons::write_either(&text(begin, end + NOON), &long)));
     }
     let is_after_break = previous.is_some_and(|previous| previous.from < NOON && begin < previous.to);
     if from.is_either_half
@@ -286,20 +276,21 @@ fn check_halves(from: Clock, to: Clock, previous: Option<&Times>) -> Result<(), 
         && end < NOON
         && (begin < 6 * 60 || is_after_break)
     {
-        let reason = "is ambiguous: it may be before or after noon";
+        let reason = reasons::ambiguous().because(reasons::noon());
         return Err(Flaw::new(
             reason,
-            format!("write {} or {}", text(begin + NOON, end + NOON), text(begin, end)),
+            reasons::write_either(&text(begin + NOON, end + NOON), &text(begin, end)),
         ));
     }
     Ok(())
 }
 
+fn examples() -> Reason {
+    reasons::examples(&"Mon-Fri 08:00-18:00, 22:00-06:00", &"2026-12-24 - 2027-01-06")
+}
+
 fn unclear_group() -> Flaw {
-    Flaw::new(
-        "is ambiguous: its dates, days and times may belong together or each apply",
-        "write dates before days before times if they belong together, and ; between them if each applies",
-    )
+    Flaw::new(reasons::ambiguous().because(reasons::together()), reasons::write_order())
 }
 
 /// Returns the bits of `count` days, from the day `first` on.
@@ -385,9 +376,10 @@ mod tests {
             ("Sat, 2026-12-24", ";", "before"),
             ("Mon-Fri 8-17, 2026-12-24", ";", "before"),
         ] {
-            let BadInput { reason, remedy, .. } = Hours::read(written).unwrap_err();
+            let bad = Hours::read(written).unwrap_err();
 
-            assert!(reason.starts_with("is ambiguous"), "{written} {reason}");
+            let remedy = bad.remedy.to_string();
+            assert!(bad.fault().has(reasons::ClauseCode::ambiguous), "{bad}");
             assert!(remedy.contains(one) && remedy.contains(other), "{written}: {remedy}");
         }
     }

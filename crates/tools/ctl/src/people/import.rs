@@ -7,7 +7,7 @@ use http_api::json::{ImportAbsentee, ImportLine, Imported, ImportedRow, Refusal}
 use http_api::names::{FILE, NDJSON};
 use http_api::query::{ImportOrigin, ImportQuery};
 use http_api::routes;
-use provisioning::{ImportPlan, RowAction};
+use provisioning::RowAction;
 
 use crate::client::{Client, MAX_ANSWER};
 use crate::failure::Failure;
@@ -199,7 +199,7 @@ fn show(imported: &Imported, as_json: bool, out: &mut dyn Write) -> Result<(), F
     imported
         .warnings
         .iter()
-        .filter(|warning| as_json || !ImportPlan::repeats_question(warning))
+        .filter(|warning| as_json || !imported.repeated_questions.contains(warning))
         .for_each(|warning| warn(warning));
     answer(out, as_json, imported, view)?;
     match imported.refused {

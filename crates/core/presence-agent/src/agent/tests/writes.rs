@@ -4,6 +4,7 @@ use presence::position::Position;
 use presence::status::Status;
 use proto::v1;
 use proto::v1::command::Kind;
+use reasons::Reason;
 use sip::digest::{Algorithm, ha1};
 
 use crate::agent::testing::{Manager, agent, config, now};
@@ -81,7 +82,7 @@ fn billing_without_ha1s_decides_whether_a_program_may_change_a_source() {
     );
     assert_eq!(
         reply(&outcome("alice", "x", says(BillingDecision::Deny, 403))),
-        Some(&ApiReply::Denied(String::new()))
+        Some(&ApiReply::Denied(Reason::default()))
     );
     assert_eq!(
         reply(&outcome("alice", "x", Authorisation::unavailable())),

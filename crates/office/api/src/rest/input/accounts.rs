@@ -7,6 +7,7 @@ use document_kinds::DocumentKind;
 use futures_util::future::join_all;
 use notation::Doubt;
 use placement::PresentityKey;
+use reasons::Reason;
 use tokio::time::timeout;
 
 use crate::clients::throttle::RequestKind;
@@ -54,12 +55,12 @@ pub async fn aliases(service: &ApiService, user: &PresentityKey) -> Vec<Presenti
 
 /// Returns a warning about those of the addresses in `domain` that billing does not know, and about a domain that looks like `domain`
 /// misspelt; empty if there is neither. Documents may be stored before the accounts exist, so this is no refusal.
-pub async fn warning(service: &ApiService, domain: &str, addresses: Vec<PresentityKey>) -> String {
+pub async fn warning(service: &ApiService, domain: &str, addresses: Vec<PresentityKey>) -> Reason {
     warning_about(service, domain, addresses, false).await
 }
 
 /// The same for the entries of a list, which may be lists.
-pub async fn entries_warning(service: &ApiService, domain: &str, entries: Vec<PresentityKey>) -> String {
+pub async fn entries_warning(service: &ApiService, domain: &str, entries: Vec<PresentityKey>) -> Reason {
     warning_about(service, domain, entries, true).await
 }
 
@@ -68,7 +69,7 @@ async fn warning_about(
     domain: &str,
     addresses: Vec<PresentityKey>,
     takes_lists: bool,
-) -> String {
+) -> Reason {
     let mut seen = BTreeSet::new();
     let own = addresses
         .iter()
@@ -81,15 +82,11 @@ async fn warning_about(
         Some(Vec::from_iter(uris).join(", ")).filter(|uris| !uris.is_empty())
     };
     let lists = named(true).filter(|_| !takes_lists);
-    let lists =
-        lists.map(|uris| format!("{uris} is a list, which does not stand for its members here; name them"));
-    let unknown = named(false).map(|uris| {
-        format!("there is no account {uris}, or it is blocked; check the spelling, and capitals")
-    });
+    let lists = lists.map(|uris| reasons::list_as_caller(&uris));
+    let unknown = named(false).map(|uris| reasons::no_account(&uris));
     let misspelt = addresses.iter().map(PresentityKey::domain).find(|other| is_misspelt(other, domain));
-    let misspelt =
-        misspelt.map(|other| format!("{other} is another domain than {domain}; check the spelling"));
-    Vec::from_iter([unknown, lists, misspelt].into_iter().flatten()).join("; ")
+    let misspelt = misspelt.map(|other| reasons::other_domain(&other, &domain));
+    [unknown, lists, misspelt].into_iter().flatten().collect()
 }
 
 /// Recognises one typing error, and a domain without its end. Numbered domains, and short names such as `a.test`, differ by one

@@ -55,8 +55,7 @@ pub async fn warning(service: &ApiService, subject: &PresentityKey, rule: &Rule,
     let is_empty = samples.len() == watchers.len() && samples.iter().all(is_excepted);
     let conflict =
         conflict.or_else(|| is_empty.then(|| "the exceptions leave no watcher in the rule".to_owned()));
-    let warnings = Some(unknown).filter(|unknown| !unknown.is_empty()).into_iter().chain(conflict);
-    warnings.collect::<Vec<_>>().join("; ")
+    unknown.and(conflict.unwrap_or_default()).to_string()
 }
 
 /// Describes the first watcher to whom another rule gives more.

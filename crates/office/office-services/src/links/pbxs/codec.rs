@@ -64,7 +64,10 @@ pub fn call_message(id: u64, result: Option<Result<(), CallRefusal>>) -> v1::Pbx
         Err(CallRefusal::Disabled) => plain(Outcome::Disabled),
         Err(CallRefusal::PickupDisabled) => plain(Outcome::PickupDisabled),
         Err(CallRefusal::BadNumber) => plain(Outcome::BadNumber),
-        Err(CallRefusal::UnclearNumber(detail)) => detailed(Outcome::UnclearNumber, detail),
+        Err(CallRefusal::UnclearNumber(reason)) => v1::PbxCallResult {
+            detail_clauses: proto::clauses_of(&reason),
+            ..detailed(Outcome::UnclearNumber, reason.to_string())
+        },
         Err(CallRefusal::NotAllowed(detail)) => detailed(Outcome::NotAllowed, detail),
         Err(CallRefusal::NoExtension) => plain(Outcome::NoExtension),
         Err(CallRefusal::TooOften(retry_after_seconds)) => {
@@ -83,7 +86,9 @@ pub fn call_result(message: v1::PbxCallResult) -> Option<Result<(), CallRefusal>
         Outcome::Disabled => Err(CallRefusal::Disabled),
         Outcome::PickupDisabled => Err(CallRefusal::PickupDisabled),
         Outcome::BadNumber => Err(CallRefusal::BadNumber),
-        Outcome::UnclearNumber => Err(CallRefusal::UnclearNumber(message.detail)),
+        Outcome::UnclearNumber => {
+            Err(CallRefusal::UnclearNumber(proto::reason_of(&message.detail, message.detail_clauses)))
+        }
         Outcome::NotAllowed => Err(CallRefusal::NotAllowed(message.detail)),
         Outcome::NoExtension => Err(CallRefusal::NoExtension),
         Outcome::TooOften => Err(CallRefusal::TooOften(message.retry_after_seconds)),

@@ -12,8 +12,9 @@ use presence_agent::shard::CommandRefusal;
 use proto::v1::{self, ConnectorRights, ImportPiece, ImportRow, ImportSource, PersonFields};
 use provisioning::{ImportOptions, ImportPlan, Importer, RowAction, RowSource};
 use rpc::ReplyStream;
+use rpc::refused;
 use subscription_manager::config::LinkLimits;
-use subscription_manager::office::{failure, new_id, refusal, refuse_lists, refused};
+use subscription_manager::office::{failure, new_id, refusal, refuse_lists};
 use tokio::sync::{OwnedMutexGuard, OwnedSemaphorePermit, mpsc};
 use tokio::time::{Instant, sleep};
 use tokio_stream::wrappers::UnboundedReceiverStream;
@@ -95,7 +96,8 @@ pub async fn import(
         room => room?,
     }
     plan.changes.iter().try_for_each(|(person, _)| refuse_lists(&tenancy, &lists, person))?;
-    if plan.locks_out(&tenancy, &write.audit_entry().who) {
+    let locks_out = plan.locks_out(&tenancy, &write.audit_entry().who);
+    if locks_out {
         warnings.insert(0, catalogue::OWN_LOCK_OUT.to_owned());
     }
     warnings.append(&mut plan.warnings);
@@ -113,6 +115,8 @@ pub async fn import(
         rows: std::mem::take(&mut plan.rows),
         absent: std::mem::take(&mut plan.absent),
         needs_confirmation: plan.needs_confirmation,
+        logs_sender_out: locks_out || plan.moves_sender,
+        repeated_questions: std::mem::take(&mut plan.repeated_questions),
         warnings,
         stored: 0,
         version: tenancy.catalogue.version(),

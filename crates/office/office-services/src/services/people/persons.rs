@@ -13,6 +13,7 @@ use presence_agent::api::{
 use presence_agent::shard::WatcherStatus;
 use proto::v1::catalogue_change::Kind;
 use proto::v1::{self, AuditEntry, Person};
+use reasons::Reason;
 use subscription_manager::call;
 use subscription_manager::office::{MAX_PLACES, ReaderViews, failure, new_id, refusal, refuse_lists};
 use tokio::time::timeout;
@@ -67,8 +68,8 @@ pub async fn find(link: &OfficeLink, request: v1::FindPeopleRequest) -> Result<v
         }
     });
     let warning = match selected.is_some() && link.api()?.demux.has_lost_group() {
-        true => "some presence servers do not answer, so people with this status may be missing".to_owned(),
-        false => String::new(),
+        true => reasons::colleague_missing(),
+        false => Reason::default(),
     };
     let mut registered = Vec::new();
     if request.with_phones && request.reader.is_none() {
@@ -80,7 +81,8 @@ pub async fn find(link: &OfficeLink, request: v1::FindPeopleRequest) -> Result<v
         people: people.collect(),
         count: page.count as u32,
         departments: page.departments,
-        warning,
+        warning: warning.to_string(),
+        warning_clauses: proto::clauses_of(&warning),
     })
 }
 

@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use api::features::imports::Import;
 use http_api::query::{ImportOrigin, ImportQuery};
 use proto::v1;
-use provisioning::{ImportPlan, RowAction};
+use provisioning::RowAction;
 use sha2::{Digest, Sha256};
 use sheets::{COLUMN_MEANINGS, ColumnMeaning, MAX_CHOICES, SheetColumn};
 
-use crate::visitor::{Fields, sentence};
+use crate::visitor::{Fields, capitalised};
 
 /// The rows that a preview shows.
 const MAX_ROWS: usize = 2_000;
@@ -208,13 +208,10 @@ impl Preview {
         self.summary = import.counts(true).summary();
         self.refused = import.count(RowAction::Refused);
         self.needs_confirmation = import.needs_confirmation;
-        self.logs_sender_out = import
-            .warnings
-            .iter()
-            .any(|warning| warning.starts_with(ImportPlan::OWN_MOVE) || warning == catalogue::OWN_LOCK_OUT);
+        self.logs_sender_out = import.logs_sender_out;
         // The questions have a part of their own.
-        let warnings = import.warnings.iter().filter(|warning| !ImportPlan::repeats_question(warning));
-        self.warnings = warnings.map(|warning| sentence(warning).replace('`', "\"")).collect();
+        let warnings = import.warnings.iter().filter(|warning| !import.repeated_questions.contains(warning));
+        self.warnings = warnings.map(|warning| capitalised(warning).replace('`', "\"")).collect();
 
         let kept: BTreeSet<_> = fields.all("keep").collect();
         for is_disabled in [false, true] {

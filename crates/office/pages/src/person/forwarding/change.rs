@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use call_rules::{BadRules, CallRules};
 use placement::PresentityKey;
 use presence::status::Status;
+use reasons::Reason;
 use serde_json::{Map, Value, json};
 
 use super::values::{
@@ -71,7 +72,7 @@ pub fn changed(rules: Value, typed: &Fields, who: &PresentityKey) -> Result<Valu
 }
 
 /// Checks one value in rules that have nothing else, so that the problem belongs to its field.
-pub fn check(name: &str, value: &str, who: &PresentityKey) -> Result<(), String> {
+pub fn check(name: &str, value: &str, who: &PresentityKey) -> Result<(), Reason> {
     let rules = match name.rsplit(['.', '-']).next().unwrap_or_default() {
         _ if value.is_empty() => return Ok(()),
         _ if is_target(name) => json!({ "forward": { DEFAULT: { "always": value } } }),
@@ -80,18 +81,12 @@ pub fn check(name: &str, value: &str, who: &PresentityKey) -> Result<(), String>
         key @ ("time_zone" | "ring_through") => json!({ key: value }),
         _ => return Ok(()),
     };
-    let Err(refusal) = CallRules::parse_for(rules.to_string().as_bytes(), &[who.uri()]) else {
-        return Ok(());
-    };
-    let refusal = refusal.to_string();
-    // The refusal begins with the path of the value in the JSON.
-    let is_path =
-        |text: &str| text.chars().all(|letter| letter.is_ascii_lowercase() || "._".contains(letter));
-    Err(refusal
-        .split_once(": ")
-        .filter(|(path, _)| is_path(path))
-        .map_or(&*refusal, |(_, rest)| rest)
-        .to_owned())
+    match CallRules::parse_for(rules.to_string().as_bytes(), &[who.uri()]) {
+        Ok(_) => Ok(()),
+        // The path is that of the JSON above, which the user has never seen.
+        Err(BadRules::Field(_, reason)) => Err(reason),
+        Err(bad) => Err(bad.reason()),
+    }
 }
 
 fn change_settings(rules: &mut Value, typed: &Fields) {
