@@ -90,7 +90,7 @@ fn of_server(server: &RequestServer, reports: &[(&str, &FailedRequests)]) -> Fin
             format!(
                 "TLS to the trusted proxy {address} fails, so lamps behind it show old states. Seen by dispatcher {dispatchers}."
             ),
-            "Its certificate must name the host in its Record-Route, and be signed by `dispatcher.upstream_ca`. The dispatcher's log has the error.",
+            "It must answer TLS at its Record-Route, with a certificate that names that host and is signed by `dispatcher.upstream_ca`. The dispatcher's log has the error.",
         ),
     }
 }

@@ -133,13 +133,15 @@ async fn secure(
         .into_iter()
         .filter_map(|position| receiver.upstreams.get(position))
         .find(|upstream| upstream.config.tls.is_some() && host.is_none_or(|host| host == upstream.name()));
-    let secured = match (upstream, host.zip(receiver.config.pbx_tls.as_ref())) {
-        (Some(upstream), _) => upstream.secure(socket).await,
-        (None, Some((host, tls))) => tls.open(socket, host, tls::Protocol::Sip).await,
-        (None, None) => Err(io::Error::other("no CA is trusted; set `dispatcher.upstream_ca`")),
+    // A handshake that stalls is dropped without a result, so each counts as failed until it succeeds.
+    receiver.proxy.lock().record_handshake(remote, true, receiver.now());
+    let stream = match (upstream, host.zip(receiver.config.pbx_tls.as_ref())) {
+        (Some(upstream), _) => upstream.secure(socket).await?,
+        (None, Some((host, tls))) => tls.open(socket, host, tls::Protocol::Sip).await?,
+        (None, None) => return Err(io::Error::other("no CA is trusted; set `dispatcher.upstream_ca`")),
     };
-    receiver.proxy.lock().record_handshake(remote, secured.is_err(), receiver.now());
-    secured
+    receiver.proxy.lock().record_handshake(remote, false, receiver.now());
+    Ok(stream)
 }
 
 #[cfg(test)]
