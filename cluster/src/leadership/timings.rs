@@ -7,9 +7,12 @@
 //! 2. That majority votes for no other leader during the lease (`vote_guard`), so only this leader can give the subscriptions away.
 //! 3. The leader does that only when [`RaftTimings::member_lease`] returns `Ended`, which takes longer than a lease. The consumer gets
 //!    that result, and has no time-out of its own.
-//! 4. Each later lease is valid only after the owner has applied the leader's log, and so has lost the subscriptions (`lease`).
+//! 4. Each later lease is valid only after the owner has applied the leader's log, and so has lost the subscriptions (`lease`). The leader
+//!    itself must have applied all that earlier leaders wrote; the later takeovers are its own.
 //!
-//! Planned moves do not wait for step 3, and `lease` describes a short gap in step 4. The consumer's epochs cover both.
+//! The consumer skips step 3 for a planned move, and for an owner that is removed, has restarted, or has reported that it cannot serve.
+//! `lease` describes a short gap in step 4. In these cases both owners may send for less than a lease. The new owner numbers its messages
+//! from a higher epoch, so a phone that has one of them rejects the old owner's.
 
 use std::time::Duration;
 

@@ -276,7 +276,7 @@ fn survivors(cx: &Context<'_>, leading: LeaderView<'_>) -> Vec<NodeId> {
 }
 
 /// Returns what the cluster reports about the lease of a manager. A manager that cannot notify although it may answer counts as one
-/// whose lease has ended.
+/// whose lease has ended. If it still has a lease and sends again, watchers reject its NOTIFYs for the CSeq of their older epoch.
 fn lease_of(cx: &Context<'_>, node: NodeId, leading: LeaderView<'_>) -> MemberLease {
     // A manager with an old catalogue sends no NOTIFY. That may be the leader itself.
     if cx.shard.is_lagging(node) {
