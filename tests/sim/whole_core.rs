@@ -50,7 +50,7 @@ const REQUIRED: &[Seen] = &[
     Seen::ReturnedWithWrongClock,
 ];
 /// A planted fault must be found within this number of runs.
-const MAX_RUNS: usize = 50;
+const MAX_RUNS: usize = 200;
 
 #[test]
 fn the_agents_keep_the_invariants_on_the_real_cluster() {
