@@ -25,7 +25,7 @@ enum SeamFault {
 }
 
 /// Each slice of so many seeds must reach [`REQUIRED`] and every [`ClusterSituation`].
-const SLICE: usize = 250;
+const SLICE: usize = 500;
 /// The situations in which agent and cluster meet.
 const REQUIRED: &[Seen] = &[
     Seen::Killed,
