@@ -63,9 +63,9 @@ pub use control::clock_comparison::{ClockReport, Clocks, NotConfirmed};
 pub use control::hold::NotReleased;
 pub use control::members::{MemberState, MemberStatus, Members, MembersStatus, NodeProgress};
 pub use control::promotion::NotPromoted;
-pub use control::splits::{NotSplit, Splits};
+pub use control::splits::NotSplit;
 pub use control::switchover::NotSwitched;
-pub use control::upgrade::{MemberSupport, NotRaised, Upgrade, UpgradeStatus};
+pub use control::upgrade::{MemberSupport, NotRaised, UpgradeStatus};
 pub use disk_space::{DiskSpace, keep_reserve};
 pub use events::{
     CaptureReply, CommittedEntry, GroupEvent, GroupEvents, InheritedState, SnapshotChunks, SplitReply,

@@ -32,9 +32,7 @@ use crate::control::keeper::TopologyKeeper;
 use crate::control::member_sync::{self, MemberSync};
 use crate::control::members::Members;
 use crate::control::moves::Moves;
-use crate::control::splits::Splits;
 use crate::control::upgrade;
-use crate::control::upgrade::Upgrade;
 use crate::events::GroupEvents;
 use crate::groups::Group;
 use crate::groups::open_groups::{GroupStarter, OpenGroups};
@@ -55,11 +53,9 @@ pub struct Node {
     groups: OpenGroups,
     /// The groups that were opened after the start.
     opened: Mutex<mpsc::UnboundedReceiver<(Group, GroupEvents)>>,
-    upgrade: Upgrade,
     clocks: Clocks,
     backups: Backups,
     members: Members,
-    splits: Splits,
     steps_left: watch::Receiver<usize>,
     stop: oneshot::Sender<()>,
     supervisor: JoinHandle<GroupStarter>,
@@ -134,15 +130,15 @@ impl Node {
         // A channel returns the failure of an abandoned attempt to its next caller, however late that comes. The comparison of the clocks
         // uses these channels every few seconds, so a promotion does not take a running member for a stopped one.
         let discovery = Arc::new(DiscoveryClient::default());
-        let upgrade = Upgrade::new(local.clone(), requests.clone(), discovery.clone());
-        tasks.spawn(upgrade::raise_in_time(upgrade.clone(), system.clone(), config.levels.clone()).boxed());
+        let members =
+            Members { local: local.clone(), requests, groups: groups.clone(), discovery: discovery.clone() };
+        tasks.spawn(upgrade::raise_in_time(members.clone(), system.clone(), config.levels.clone()).boxed());
         let clocks =
             Clocks { local: local.clone(), groups: groups.clone(), system: topology_group.clock().clone() };
-        tasks.spawn(clocks.clone().compare(discovery.clone()).boxed());
-        let splits = Splits { local: local.clone(), requests: requests.clone(), groups: groups.clone() };
-        tasks.spawn(splits.clone().perform().boxed());
+        tasks.spawn(clocks.clone().compare(discovery).boxed());
+        tasks.spawn(members.clone().perform_splits().boxed());
         let moves = Moves {
-            splits: splits.clone(),
+            members: members.clone(),
             system: system.clone(),
             read: read.clone(),
             spread: config.spread.clone(),
@@ -150,7 +146,6 @@ impl Node {
         };
         let steps_left = moves.steps_left.subscribe();
         tasks.spawn(moves.run(config.timings.settle).boxed());
-        let members = Members::new(local.clone(), requests, groups.clone(), discovery);
         tasks.spawn(supervisor::report_majority(groups.clone(), peers, members.clone()).boxed());
         tasks.spawn(members.clone().end_switchovers().boxed());
         tasks.spawn(members.clone().remove_departed(topology_group, read).boxed());
@@ -165,21 +160,7 @@ impl Node {
         starter.tasks_of(GroupId::SYSTEM).spawn(connecting.boxed());
         let supervisor = runtime::spawn(supervisor::supervise(starter, opener, stopped, ended.clone()));
         let opened = Mutex::new(opened);
-        Node {
-            local,
-            system,
-            groups,
-            opened,
-            upgrade,
-            clocks,
-            backups,
-            members,
-            splits,
-            steps_left,
-            stop,
-            supervisor,
-            ended,
-        }
+        Node { local, system, groups, opened, clocks, backups, members, steps_left, stop, supervisor, ended }
     }
 
     /// Waits for the next group that a split or a move has brought to this node. The caller must read its events.
@@ -189,11 +170,6 @@ impl Node {
             Some(group) => group,
             None => std::future::pending().await,
         }
-    }
-
-    /// Returns the handle that splits groups.
-    pub fn splits(&self) -> Splits {
-        self.splits.clone()
     }
 
     /// Returns the number of splits and moves that are planned after those in progress; 0 unless this node leads the system group.
@@ -215,11 +191,6 @@ impl Node {
         self.system.clone()
     }
 
-    /// Returns the handle that shows and raises the cluster's level.
-    pub fn upgrade(&self) -> Upgrade {
-        self.upgrade.clone()
-    }
-
     /// Returns the handle that shows and confirms the time.
     pub fn clocks(&self) -> Clocks {
         self.clocks.clone()
@@ -230,7 +201,7 @@ impl Node {
         self.backups.clone()
     }
 
-    /// Returns the handle that shows and changes the members of the cluster.
+    /// Returns the handle that shows and changes the members, splits groups and raises the level.
     pub fn members(&self) -> Members {
         self.members.clone()
     }

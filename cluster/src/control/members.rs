@@ -23,13 +23,13 @@ use crate::planted::Planted;
 use crate::raft::group::RaftGroup;
 use crate::raft::replication::GroupReplication;
 
-/// The members of the cluster. Clones share their state.
+/// Shows and changes the topology: the members, their sites, the groups and the level. Clones share their state.
 #[derive(Clone)]
 pub struct Members {
-    pub(super) local: LocalNode,
-    pub(super) requests: mpsc::Sender<ChangeRequest>,
-    pub(super) groups: OpenGroups,
-    pub(super) discovery: Arc<DiscoveryClient>,
+    pub(crate) local: LocalNode,
+    pub(crate) requests: mpsc::Sender<ChangeRequest>,
+    pub(crate) groups: OpenGroups,
+    pub(crate) discovery: Arc<DiscoveryClient>,
 }
 
 /// What one node has measured of its disk, its links and its followers.
@@ -94,13 +94,9 @@ impl Members {
         Ok(())
     }
 
-    pub(crate) fn new(
-        local: LocalNode,
-        requests: mpsc::Sender<ChangeRequest>,
-        groups: OpenGroups,
-        discovery: Arc<DiscoveryClient>,
-    ) -> Members {
-        Members { local, requests, groups, discovery }
+    /// Proposes a change of the topology, and waits for its outcome for at most [`keeper::COMMIT_WAIT`].
+    pub(super) async fn commit(&self, change: TopologyChange) -> ChangeOutcome {
+        keeper::commit(&self.requests, change, keeper::COMMIT_WAIT).await
     }
 
     /// Asks every member; takes as long as the slowest answer, at most 0.5 s, or 1.5 s with a second site.
@@ -213,7 +209,7 @@ impl Members {
         for _ in 0..TRIES {
             let topology = self.local.topology();
             let Some(change) = decide(&topology, name, action, missing)? else { return Ok(()) };
-            let result = match keeper::commit(&self.requests, change, keeper::COMMIT_WAIT).await {
+            let result = match self.commit(change).await {
                 ChangeOutcome::Committed(Err(ChangeRefused::LastMember)) => {
                     return Err(NotChanged::Last(name.to_owned()));
                 }
@@ -289,7 +285,7 @@ impl Members {
             let seen = MembersVersion(topology.members_version);
             let name = topology.name_of(node);
             let change = TopologyChange::MemberRemoved { seen, node };
-            match keeper::commit(&self.requests, change, keeper::COMMIT_WAIT).await {
+            match self.commit(change).await {
                 ChangeOutcome::Committed(Ok(())) => info!(name, id = %node, "A member has left the cluster"),
                 _ => debug!(name, "The removal of a member is not committed yet"),
             }

@@ -19,8 +19,8 @@ use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
 use crate::config::Spread;
-use crate::control::keeper::{self, AppliedPosition, ChangeOutcome};
-use crate::control::splits::Splits;
+use crate::control::keeper::{AppliedPosition, ChangeOutcome};
+use crate::control::members::Members;
 use crate::groups::Group;
 use crate::metrics::{GROUPS_MOVING, SLOTS_HELD};
 
@@ -29,7 +29,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(200);
 const SILENT: Duration = Duration::from_secs(1);
 
 pub struct Moves {
-    pub splits: Splits,
+    pub members: Members,
     pub system: Group,
     pub read: AppliedPosition,
     pub spread: Spread,
@@ -41,17 +41,17 @@ impl Moves {
     /// Steps are a tenth of `settle` apart, and wait for three tenths after a change of the members, who often come or go together. A split is
     /// followed by a pause of its own length, up to `settle`, for the requests that have waited. Never returns.
     pub async fn run(self, settle: Duration) {
-        let mut known = self.splits.local.topology();
+        let mut known = self.members.local.topology();
         let mut not_before = Instant::now();
         let first = if known.is_bootstrapped() { 0 } else { self.spread.initial_copies };
         let mut counted = None;
         let mut changed_at = Instant::now();
         let mut led_term = None;
         self.show(&known);
-        let mut alarm = self.splits.local.alarm(LOOK_EVERY);
+        let mut alarm = self.members.local.alarm(LOOK_EVERY);
         loop {
             alarm.next().await;
-            let topology = self.splits.local.topology();
+            let topology = self.members.local.topology();
             if topology.version != known.version {
                 let pause = if topology.members_version == known.members_version { 1 } else { 3 };
                 let split =
@@ -94,7 +94,9 @@ impl Moves {
                 continue;
             }
             self.settle(&topology).await;
-            if !self.system.is_leader() || topology.is_switching_sites || self.splits.local.is_level_too_low()
+            if !self.system.is_leader()
+                || topology.is_switching_sites
+                || self.members.local.is_level_too_low()
             {
                 continue;
             }
@@ -116,7 +118,7 @@ impl Moves {
     async fn settle(&self, topology: &Topology) {
         for (id, replicas) in topology.replicas.iter().filter(|(_, replicas)| replicas.is_moving()) {
             let members = self
-                .splits
+                .members
                 .groups
                 .get(*id)
                 .filter(|group| group.is_leader())
@@ -147,7 +149,7 @@ impl Moves {
     async fn take_step(&self, topology: &Topology, step: Step) {
         match step {
             Step::Split(split) => {
-                if let Err(reason) = self.splits.begin(split).await {
+                if let Err(reason) = self.members.begin_split(split).await {
                     debug!(%reason, "Cannot split a group yet");
                 }
             }
@@ -162,10 +164,7 @@ impl Moves {
     }
 
     async fn commit(&self, change: TopologyChange) -> bool {
-        matches!(
-            keeper::commit(&self.splits.requests, change, keeper::COMMIT_WAIT).await,
-            ChangeOutcome::Committed(Ok(()))
-        )
+        matches!(self.members.commit(change).await, ChangeOutcome::Committed(Ok(())))
     }
 
     fn show(&self, topology: &Topology) {

@@ -14,23 +14,13 @@ use std::time::Duration;
 
 use placement::topology::{ChangeRefused, TopologyChange};
 use placement::{Split, Topology};
-use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tracing::info;
 
-use crate::control::keeper::{self, ChangeOutcome, ChangeRequest};
-use crate::groups::open_groups::OpenGroups;
-use crate::membership::local_node::LocalNode;
+use crate::control::keeper::{self, ChangeOutcome};
+use crate::control::members::Members;
 
 const LOOK_EVERY: Duration = Duration::from_millis(200);
-
-/// Splits the groups of the cluster.
-#[derive(Clone)]
-pub struct Splits {
-    pub(crate) local: LocalNode,
-    pub(crate) requests: mpsc::Sender<ChangeRequest>,
-    pub(crate) groups: OpenGroups,
-}
 
 /// Why a split has not begun.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -47,9 +37,9 @@ pub enum NotSplit {
     NotCommitted,
 }
 
-impl Splits {
+impl Members {
     /// Commits the split to the topology. The split ends some seconds later.
-    pub async fn begin(&self, split: Split) -> Result<(), NotSplit> {
+    pub async fn begin_split(&self, split: Split) -> Result<(), NotSplit> {
         let topology = self.local.topology();
         if self.local.is_level_too_low() {
             return Err(ChangeRefused::SplitLevel(topology.level).into());
@@ -63,7 +53,7 @@ impl Splits {
         topology.check_split(&split)?;
         let group = split.parent;
         let child = split.child;
-        match keeper::commit(&self.requests, TopologyChange::SplitBegun(split), keeper::COMMIT_WAIT).await {
+        match self.commit(TopologyChange::SplitBegun(split)).await {
             ChangeOutcome::Committed(outcome) => outcome?,
             ChangeOutcome::Unknown => return Err(NotSplit::NotCommitted),
         }
@@ -75,7 +65,7 @@ impl Splits {
     }
 
     /// Takes the next step of a split in the groups that this node leads. Never returns.
-    pub(crate) async fn perform(self) {
+    pub(crate) async fn perform_splits(self) {
         let mut alarm = self.local.alarm(LOOK_EVERY);
         loop {
             alarm.next().await;
@@ -92,11 +82,7 @@ impl Splits {
                 queue.split(split).await;
             }
             if self.groups.get(split.child).is_some_and(|child| child.is_leader() && child.has_committed()) {
-                let ended = keeper::commit(
-                    &self.requests,
-                    TopologyChange::SplitEnded(split.child),
-                    keeper::COMMIT_WAIT,
-                );
+                let ended = self.commit(TopologyChange::SplitEnded(split.child));
                 if matches!(ended.await, ChangeOutcome::Committed(Ok(()))) {
                     info!(group = %split.parent, child = %split.child, "A split has ended");
                 }

@@ -71,7 +71,7 @@ impl Members {
         self.check_standby_clocks(&topology)?;
 
         let change = TopologyChange::SwitchoverBegun { version: topology.version };
-        match keeper::commit(&self.requests, change, keeper::COMMIT_WAIT).await {
+        match self.commit(change).await {
             ChangeOutcome::Committed(Err(ChangeRefused::Overtaken)) => return Err(NotSwitched::Overtaken),
             ChangeOutcome::Committed(result) => result?,
             ChangeOutcome::Unknown => return Err(NotSwitched::NotCommitted),
@@ -108,7 +108,7 @@ impl Members {
                 continue;
             }
             let change = TopologyChange::SwitchoverEnded { seen: MembersVersion(version) };
-            match keeper::commit(&self.requests, change, keeper::COMMIT_WAIT).await {
+            match self.commit(change).await {
                 ChangeOutcome::Committed(Ok(())) => info!("The switchover has ended: this site serves"),
                 _ => debug!("The end of the switchover is not committed yet"),
             }

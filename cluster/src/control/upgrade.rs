@@ -9,29 +9,18 @@
 //! itself to that level as soon as every member answers. A silent member may run an older build, which the change would exclude without
 //! an operator's consent. So the cluster waits for that member, or for `ctl upgrade finish`.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use placement::NodeId;
 use placement::topology::{ChangeRefused, TopologyChange};
-use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
 use crate::config::{Levels, lowest_level};
-use crate::control::keeper::{self, ChangeOutcome, ChangeRequest};
+use crate::control::keeper::{self, ChangeOutcome};
+use crate::control::members::Members;
 use crate::groups::Group;
-use crate::membership::discovery_client::DiscoveryClient;
-use crate::membership::local_node::LocalNode;
 use crate::membership::node_info::answer_by;
-
-/// Shows and raises the level. Clones share their state.
-#[derive(Clone)]
-pub struct Upgrade {
-    local: LocalNode,
-    requests: mpsc::Sender<ChangeRequest>,
-    discovery: Arc<DiscoveryClient>,
-}
 
 /// What the build of each member supports at one moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,7 +59,7 @@ struct Trial {
     since: Option<Instant>,
 }
 
-/// For so long `finish` asks the members again after a change of the topology.
+/// For so long `finish_upgrade` asks the members again after a change of the topology.
 const REPEAT_FOR: Duration = Duration::from_millis(1500);
 /// Interval at which the members are asked during a trial period.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
@@ -79,17 +68,9 @@ const ASK_EVERY: Duration = Duration::from_millis(200);
 /// Managers that are started together answer within this time, so a shorter wait is not logged.
 const WARN_AFTER: Duration = Duration::from_secs(5);
 
-impl Upgrade {
-    pub(crate) fn new(
-        local: LocalNode,
-        requests: mpsc::Sender<ChangeRequest>,
-        discovery: Arc<DiscoveryClient>,
-    ) -> Upgrade {
-        Upgrade { local, requests, discovery }
-    }
-
+impl Members {
     /// Asks every member; takes as long as the slowest answer, at most 0.5 s.
-    pub async fn status(&self) -> UpgradeStatus {
+    pub async fn upgrade_status(&self) -> UpgradeStatus {
         let me = self.local.info();
         let topology = self.local.topology();
         let answers = self.discovery.ask_members(&self.local).await;
@@ -110,13 +91,13 @@ impl Upgrade {
     }
 
     /// Raises the level to [`UpgradeStatus::next_level`]. Returns the cluster's level afterwards.
-    pub async fn finish(&self) -> Result<u32, NotRaised> {
+    pub async fn finish_upgrade(&self) -> Result<u32, NotRaised> {
         let deadline = Instant::now() + REPEAT_FOR;
         let mut topology = self.local.watch_topology();
         loop {
-            let status = self.status().await;
+            let status = self.upgrade_status().await;
             let Some(level) = status.next_level()? else { return Ok(status.level) };
-            let result = self.raise(&status, level).await;
+            let result = self.raise_level(&status, level).await;
             if result != Err(NotRaised::Overtaken) || Instant::now() >= deadline {
                 return result;
             }
@@ -133,10 +114,10 @@ impl Upgrade {
         let begun = Instant::now();
         let mut reported = Vec::new();
         while self.local.is_level_too_low() {
-            let status = self.status().await;
+            let status = self.upgrade_status().await;
             let awaited = status.awaited_members();
             if awaited.is_empty() && system.is_leader() {
-                match self.raise(&status, status.lowest).await {
+                match self.raise_level(&status, status.lowest).await {
                     Ok(level) => {
                         info!(level, "Raised the cluster to the lowest level at which this release serves")
                     }
@@ -156,9 +137,9 @@ impl Upgrade {
         }
     }
 
-    async fn raise(&self, status: &UpgradeStatus, level: u32) -> Result<u32, NotRaised> {
+    async fn raise_level(&self, status: &UpgradeStatus, level: u32) -> Result<u32, NotRaised> {
         let change = TopologyChange::LevelRaised { version: status.version, level };
-        match keeper::commit(&self.requests, change, keeper::COMMIT_WAIT).await {
+        match self.commit(change).await {
             ChangeOutcome::Committed(Ok(())) => {}
             ChangeOutcome::Committed(Err(ChangeRefused::Overtaken)) => return Err(NotRaised::Overtaken),
             _ => return Err(NotRaised::NotCommitted),
@@ -237,16 +218,16 @@ impl Trial {
 /// Raises a level that is too low to serve. Then raises the level when every member has supported a higher one for the trial period
 /// in `levels`. Every node measures the period, so a new leader does not start it again; the leader of the system group raises the
 /// level. Never returns.
-pub async fn raise_in_time(upgrade: Upgrade, system: Group, levels: Levels) {
-    let (Levels { supports, raise_after }, mut topology) = (levels, upgrade.local.watch_topology());
+pub async fn raise_in_time(members: Members, system: Group, levels: Levels) {
+    let (Levels { supports, raise_after }, mut topology) = (levels, members.local.watch_topology());
     let mut trial = Trial::default();
     let length = raise_after.unwrap_or(Duration::MAX);
     loop {
-        // It cannot be closed: `upgrade` holds its sender.
+        // It cannot be closed: `members` holds its sender.
         let _ = topology.wait_for(|topology| topology.is_bootstrapped() && topology.level < supports).await;
-        upgrade.reach_lowest_level(&system).await;
+        members.reach_lowest_level(&system).await;
         tokio::time::sleep(LOOK_EVERY.min(length)).await;
-        let status = upgrade.status().await;
+        let status = members.upgrade_status().await;
         let is_first = trial.since.is_none();
         let is_over = trial.is_over(&status, length, Instant::now());
         if is_first && trial.since.is_some() {
@@ -260,7 +241,7 @@ pub async fn raise_in_time(upgrade: Upgrade, system: Group, levels: Levels) {
             );
         }
         if is_over && system.is_leader() {
-            match upgrade.finish().await {
+            match members.finish_upgrade().await {
                 Ok(level) => info!(level, "Finished the upgrade after its trial period"),
                 Err(reason) => warn!(%reason, "The upgrade is not finished yet"),
             }

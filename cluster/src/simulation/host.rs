@@ -37,7 +37,7 @@ use crate::raft::watermark::Watermark;
 use crate::random::SeededRandom;
 use crate::{
     Backups, Clocks, Declared, Founder, Group, GroupEvents, GroupStart, Keys, Levels, LostGroup, Members,
-    NodeConfig, NodeLimits, NotRestored, RaftTimings, Splits, Spread, Startup,
+    NodeConfig, NodeLimits, NotRestored, RaftTimings, Spread, Startup,
 };
 
 /// The wall clocks at the start of the world, besides their errors.
@@ -100,7 +100,6 @@ struct MachineState {
 #[derive(Clone)]
 pub struct Serving {
     pub members: Members,
-    pub splits: Splits,
     pub clocks: Clocks,
     pub backups: Backups,
     pub topology: watch::Receiver<Arc<Topology>>,
@@ -503,10 +502,9 @@ impl Machine {
         let (node, opened) = startup.run().await?;
         let groups = opened.iter().map(|(group, _)| group.clone()).chain([node.system()]).collect();
         let replicas = opened.into_iter().filter_map(|(group, events)| self.consume(group, events)).collect();
-        let (members, splits, topology) = (node.members(), node.splits(), node.topology());
+        let (members, topology) = (node.members(), node.topology());
         self.0.state.lock().node = Some(Serving {
             members,
-            splits,
             clocks: node.clocks(),
             backups: node.backups(),
             topology,

@@ -263,7 +263,7 @@ impl World {
     /// An operator asks any host to split any group. Runs on for a part of the time that a split takes.
     fn split(&mut self) -> Result<(), String> {
         let host = self.random.position(self.hosts.len());
-        let Some(Serving { splits, topology, .. }) = self.hosts[host].serving(self.now) else {
+        let Some(Serving { members, topology, .. }) = self.hosts[host].serving(self.now) else {
             return Ok(());
         };
         let slots = topology.borrow().slots.clone();
@@ -271,7 +271,7 @@ impl World {
         let split = slots.halve(groups[self.random.position(groups.len())], Slot::new(0).expect("a slot"));
         let Some(split) = split.filter(|_| groups.len() < MAX_GROUPS) else { return Ok(()) };
         println!("{:6} host {host} is asked to split group {}", self.now, split.parent);
-        self.hosts[host].enter(|| tokio::spawn(async move { splits.begin(split).await }));
+        self.hosts[host].enter(|| tokio::spawn(async move { members.begin_split(split).await }));
         let until = self.now + self.random.below(900);
         self.run_until(until, World::step)
     }

@@ -285,7 +285,7 @@ impl Cluster {
     }
 
     pub fn finish_upgrade(&self, at: usize) -> Result<u32, NotRaised> {
-        self.runtime(at).block_on(self.node(at).upgrade().finish())
+        self.runtime(at).block_on(self.node(at).members().finish_upgrade())
     }
 
     /// Takes a backup at this node, with the group up to this entry or later.

@@ -121,7 +121,6 @@ pub async fn start(
         system: node.system(),
         clocks: node.clocks(),
         members: node.members(),
-        splits: node.splits(),
         has_accounts: matches!(config.auth, Auth::Directory),
         has_demo_adapter: parts.auth.is_some() && config.agent.demo_accounts,
         auth: parts.auth.clone(),

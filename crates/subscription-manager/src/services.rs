@@ -93,7 +93,6 @@ impl ManagerServices {
     pub fn open(&self, node: &Node, backup_health: BackupHealth, observer: Observer) {
         self.admin.observer.set(observer);
         self.admin.controls.set(ClusterControls {
-            upgrade: node.upgrade(),
             backups: node.backups(),
             backup_health,
             steps_left: node.steps_left(),

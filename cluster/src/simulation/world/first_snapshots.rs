@@ -74,8 +74,12 @@ impl World {
             child = self.split_at(host, child)?;
         }
         self.swap_for(SWAPS)?;
-        let is_unwritten =
-            self.node_at(host)?.splits.groups.get(child).is_some_and(|child| child.snapshots().lacks_first());
+        let is_unwritten = self
+            .node_at(host)?
+            .members
+            .groups
+            .get(child)
+            .is_some_and(|child| child.snapshots().lacks_first());
         println!("{:6} {kind:?} at host {host}; group {child} lacks its snapshot: {is_unwritten}", self.now);
 
         self.interrupt(kind, host, parent)?;
@@ -89,7 +93,7 @@ impl World {
         }
         self.step_until("no parent is pinned", |world| {
             let nodes = world.hosts.iter().filter_map(|host| host.serving(world.now));
-            nodes.flat_map(|node| node.splits.groups.all()).all(|group| !group.snapshots().is_pinned())
+            nodes.flat_map(|node| node.members.groups.all()).all(|group| !group.snapshots().is_pinned())
         })?;
         Ok(format!("{kind:?}, {} splits, {acknowledged} swaps acknowledged", self.history.splits()))
     }
@@ -141,7 +145,7 @@ impl World {
         let voters = self.voting_hosts();
         voters.iter().find_map(|host| {
             let node = self.hosts[*host].serving(self.now).filter(Serving::has_all_groups)?;
-            let topology = node.splits.local.topology();
+            let topology = node.members.local.topology();
             let is_placed = |id: &GroupId| {
                 topology.replicas_of(*id).is_some_and(|replicas| replicas.voters.len() < voters.len())
             };
@@ -152,10 +156,10 @@ impl World {
 
     /// Returns the new group once the split has ended.
     fn split_at(&mut self, host: usize, parent: GroupId) -> Result<GroupId, String> {
-        let splits = self.node_at(host)?.splits;
-        let first_new = splits.local.topology().slots.next_group();
+        let members = self.node_at(host)?.members;
+        let first_new = members.local.topology().slots.next_group();
         for _ in 0..RECOVERY / REPEAT {
-            let topology = splits.local.topology();
+            let topology = members.local.topology();
             if let Some((child, _)) = topology.parents.range(first_new..).find(|(_, of)| **of == parent) {
                 return Ok(*child);
             }
@@ -163,8 +167,8 @@ impl World {
                 .slots
                 .halve(parent, Slot::new(0).expect("a slot"))
                 .ok_or("the group has one slot")?;
-            let splits = splits.clone();
-            self.hosts[host].enter(|| tokio::spawn(async move { splits.begin(split).await }));
+            let members = members.clone();
+            self.hosts[host].enter(|| tokio::spawn(async move { members.begin_split(split).await }));
             self.swap_for(REPEAT)?;
         }
         Err(format!("group {parent} is not split"))
@@ -172,17 +176,17 @@ impl World {
 
     /// Returns when the topology of the host has the group at other hosts.
     fn move_away(&mut self, group: GroupId, host: usize) -> Result<(), String> {
-        let splits = self.node_at(host)?.splits;
-        let me = splits.local.identity().id;
+        let members = self.node_at(host)?.members;
+        let me = members.local.identity().id;
         for _ in 0..RECOVERY / REPEAT {
-            let topology = splits.local.topology();
+            let topology = members.local.topology();
             if !topology.holds(me, group) {
                 return Ok(());
             }
             if !topology.is_moving(group) {
                 let voters = topology.active().filter(|node| *node != me).take(topology.copies).collect();
                 let change = TopologyChange::GroupPlaced { version: topology.version, group, voters };
-                let requests = splits.requests.clone();
+                let requests = members.requests.clone();
                 let commit =
                     async move { keeper::commit(&requests, change, Duration::from_millis(REPEAT)).await };
                 self.hosts[host].enter(|| tokio::spawn(commit));

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cluster::{Clocks, Group, Members, Splits};
+use cluster::{Clocks, Group, Members};
 use document_kinds::DocumentKind;
 use presence_agent::api::{AddressUser, ApiReply, ApiRequest, CatalogueState, Cause, SetDocument, Write};
 use reasons::{ClauseCode, Reason};
@@ -62,7 +62,6 @@ pub struct MemberApi {
     pub boards: Boards,
     pub limits: watch::Receiver<ManagerLimits>,
     pub demux: Demux,
-    pub splits: Splits,
     pub dispatchers: Links,
     pub egress: Egress,
     /// `None` if no history is kept, or if it could not be opened.

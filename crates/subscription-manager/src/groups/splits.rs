@@ -66,7 +66,7 @@ pub(crate) async fn split(link: &ApiLink, request: SplitGroupRequest) -> Result<
     }
     let child = split.child.0;
     let begun = match [0, child].contains(&request.child) {
-        true => api.splits.begin(split).await,
+        true => api.members.begin_split(split).await,
         false => Err(ChangeRefused::OutdatedSplit.into()),
     };
     match begun {

@@ -3,9 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use cluster::{
-    BackupOrder, BackupRepeats, Backups, MemberAction, NotChanged, NotRaised, NotSwitched, Upgrade,
-};
+use cluster::{BackupOrder, BackupRepeats, Backups, MemberAction, NotChanged, NotRaised, NotSwitched};
 use futures_util::future::{join_all, try_join_all};
 use futures_util::stream;
 use futures_util::{StreamExt, TryStreamExt};
@@ -61,7 +59,6 @@ pub struct AdminService {
 
 /// The parts of a member that only operators use.
 pub(super) struct ClusterControls {
-    pub upgrade: Upgrade,
     pub backups: Backups,
     pub backup_health: BackupHealth,
     pub steps_left: watch::Receiver<usize>,
@@ -377,19 +374,19 @@ impl Admin for AdminService {
     }
 
     async fn upgrade(&self, _: Request<UpgradeRequest>) -> Result<Response<UpgradeStatus>, Status> {
-        Ok(Response::new(codec::upgrade(self.controls.get()?.upgrade.status().await)))
+        Ok(Response::new(codec::upgrade(self.link.api()?.members.upgrade_status().await)))
     }
 
     async fn finish_upgrade(
         &self,
         _: Request<FinishUpgradeRequest>,
     ) -> Result<Response<UpgradeStatus>, Status> {
-        let upgrade = &self.controls.get()?.upgrade;
-        upgrade.finish().await.map_err(|reason| match reason {
+        let members = &self.link.api()?.members;
+        members.finish_upgrade().await.map_err(|reason| match reason {
             NotRaised::Prevented { .. } => Status::failed_precondition(reason.to_string()),
             NotRaised::Overtaken | NotRaised::NotCommitted => Status::unavailable(reason.to_string()),
         })?;
-        Ok(Response::new(codec::upgrade(upgrade.status().await)))
+        Ok(Response::new(codec::upgrade(members.upgrade_status().await)))
     }
 }
 

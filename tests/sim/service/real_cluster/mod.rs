@@ -171,8 +171,8 @@ impl World {
         }
         let now = self.now;
         let host = &mut self.real_cluster().hosts[node];
-        let splits = host.serving(FOUNDING + now).expect("the node of a running manager takes part").splits;
-        host.enter(|| tokio::spawn(async move { splits.begin(split).await }));
+        let members = host.serving(FOUNDING + now).expect("the node of a running manager takes part").members;
+        host.enter(|| tokio::spawn(async move { members.begin_split(split).await }));
     }
 
     fn real_cluster(&mut self) -> &mut RealCluster {
