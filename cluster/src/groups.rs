@@ -21,7 +21,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use placement::{GroupId, NodeId, Urgency};
 
-use crate::clocks::{SharedClock, Stamp};
+use crate::clocks::Stamp;
 use crate::leadership::leader_state::Leading;
 use crate::propose::Proposals;
 use crate::propose::pending_proposals::QueueFull;
@@ -36,12 +36,11 @@ use crate::raft::replication::GroupReplication;
 pub struct Group {
     proposals: Arc<Proposals>,
     raft: RaftGroup,
-    clock: SharedClock,
 }
 
 impl Group {
-    pub(crate) fn new(proposals: Arc<Proposals>, raft: RaftGroup, clock: SharedClock) -> Group {
-        Group { proposals, raft, clock }
+    pub(crate) fn new(proposals: Arc<Proposals>, raft: RaftGroup) -> Group {
+        Group { proposals, raft }
     }
 
     pub(crate) fn raft(&self) -> &RaftGroup {
@@ -112,22 +111,22 @@ impl Group {
     /// Estimates the group's time: the leader's last stamp plus the monotonic time since. Before the first message of a leader it comes
     /// from the wall clocks.
     pub fn now(&self) -> Stamp {
-        self.clock.estimate()
+        self.raft.clock().estimate()
     }
 
     /// Returns the group's time if it comes from a leader.
     pub fn leaders_time(&self) -> Option<Stamp> {
-        self.clock.synced()
+        self.raft.clock().synced()
     }
 
     /// Returns the time of a majority of the managers' wall clocks, in milliseconds since the Unix epoch.
     pub fn wall_time(&self) -> u64 {
-        self.clock.wall_time()
+        self.raft.clock().wall_time()
     }
 
     /// Returns the time up to which this node has every entry, if it is a standby.
     pub fn complete_until(&self) -> Option<Stamp> {
-        self.raft.is_standby().then(|| self.clock.complete_until())
+        self.raft.is_standby().then(|| self.raft.clock().complete_until())
     }
 
     pub fn is_leader(&self) -> bool {

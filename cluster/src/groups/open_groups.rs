@@ -241,7 +241,7 @@ impl GroupStarter {
             header,
             peers,
             appends,
-            clock: clock.clone(),
+            clock,
             leader_state,
             log,
             progress,
@@ -276,7 +276,7 @@ impl GroupStarter {
         );
         self.groups.0.write().insert(id, (raft.clone(), queue));
         self.bootstrap(&raft).await.map_err(not_started)?;
-        Ok((Group::new(proposals, raft, clock), events))
+        Ok((Group::new(proposals, raft), events))
     }
 
     /// Stops the groups and the tasks, and closes the storage.

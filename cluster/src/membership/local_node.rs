@@ -19,7 +19,7 @@ use crate::machine;
 use crate::membership::agreement::AgreementFile;
 use crate::membership::data_folder::Identity;
 use crate::membership::node_info::{NodeInfo, recency};
-use crate::secrets::{Keys, Nonce, PROOF};
+use crate::secrets::{Nonce, PROOF};
 
 /// Nonces that are kept; beyond this number those of non-members are dropped.
 const NONCES: usize = 256;
@@ -30,20 +30,9 @@ pub struct LocalNode(Arc<Shared>);
 
 struct Shared {
     identity: RwLock<Identity>,
+    config: NodeConfig,
+    /// The digest of the declared members.
     declared: u64,
-    /// The highest level that this node supports.
-    supports: u32,
-    grpc: String,
-    sip: String,
-    secrets: Vec<u64>,
-    advertise: String,
-    site: String,
-    zone: String,
-    /// The members in the configuration, by name.
-    members: BTreeMap<String, DeclaredMember>,
-    detours: BTreeMap<String, String>,
-    internal_tls: tls::InternalTls,
-    keys: Keys,
     /// This node's nonce; proofs sent to this node are made over it.
     nonce: Nonce,
     nonces: RwLock<BTreeMap<NodeId, Nonce>>,
@@ -88,21 +77,10 @@ impl EnvelopeHeader {
 
 impl LocalNode {
     pub fn new(config: &NodeConfig, identity: Identity, topology: Option<Topology>) -> LocalNode {
-        let declared = config.declared.members.iter();
         let local = LocalNode(Arc::new(Shared {
             identity: RwLock::new(identity),
+            config: config.clone(),
             declared: config.declared.digest(&config.site),
-            supports: config.levels.supports,
-            grpc: config.grpc.clone(),
-            sip: config.sip.clone(),
-            secrets: config.secrets.clone(),
-            advertise: config.advertise.clone().unwrap_or_default(),
-            site: config.site.clone(),
-            zone: config.spread.zone.clone(),
-            members: declared.map(|member| (member.name.clone(), member.clone())).collect(),
-            detours: config.detours.clone(),
-            internal_tls: config.internal_tls.clone(),
-            keys: config.keys.clone(),
             nonce: rand::random(),
             nonces: RwLock::default(),
             topology: watch::Sender::new(Arc::new(topology.unwrap_or_default())),
@@ -135,8 +113,8 @@ impl LocalNode {
         let Identity { id, name, incarnation, cluster, set_aside } = self.identity();
         let topology = cluster.map(|_| Topology::clone(&self.topology()));
         let declared = self.0.declared;
-        let supports = self.0.supports;
-        let sip = self.0.sip.clone();
+        let supports = self.0.config.levels.supports;
+        let sip = self.0.config.sip.clone();
         let level = topology.as_ref().map_or(supports, |topology| topology.level);
         let moved = self.0.moved.read().clone();
         NodeInfo {
@@ -145,11 +123,11 @@ impl LocalNode {
             incarnation,
             declared,
             sip,
-            advertise: self.0.advertise.clone(),
-            site: self.0.site.clone(),
+            advertise: self.0.config.advertise.clone().unwrap_or_default(),
+            site: self.0.config.site.clone(),
             level,
             supports,
-            secrets: self.0.secrets.clone(),
+            secrets: self.0.config.secrets.clone(),
             set_aside,
             topology,
             moved: moved.into_iter().collect(),
@@ -160,12 +138,12 @@ impl LocalNode {
 
     /// Returns how this start appears to other nodes.
     pub fn member(&self) -> Member {
-        self.info().member(&self.0.grpc)
+        self.info().member(&self.0.config.grpc)
     }
 
     /// Returns this node's entry for the topology.
     pub fn topology_entry(&self) -> Member {
-        let member = Member { zone: self.0.zone.clone(), ..self.member() };
+        let member = Member { zone: self.0.config.spread.zone.clone(), ..self.member() };
         let level = member.level;
         member.at_level(level)
     }
@@ -181,7 +159,7 @@ impl LocalNode {
 
     /// Returns whether the cluster must raise its level before this build serves it.
     pub fn is_level_too_low(&self) -> bool {
-        self.0.topology.borrow().level < lowest_level(self.0.supports)
+        self.0.topology.borrow().level < lowest_level(self.0.config.levels.supports)
     }
 
     pub fn is_standby(&self, node: NodeId) -> bool {
@@ -193,8 +171,12 @@ impl LocalNode {
         let topology = self.topology();
         let listed = topology.members.values().find(|member| member.name == name).map(|member| &member.site);
         listed
-            .or(self.0.members.get(name).map(|member| &member.site))
-            .is_some_and(|site| *site != self.0.site)
+            .or_else(|| self.declared_member(name).map(|member| &member.site))
+            .is_some_and(|site| *site != self.0.config.site)
+    }
+
+    fn declared_member(&self, name: &str) -> Option<&DeclaredMember> {
+        self.0.config.declared.members.iter().find(|member| member.name == name)
     }
 
     pub fn watch_topology(&self) -> watch::Receiver<Arc<Topology>> {
@@ -288,7 +270,7 @@ impl LocalNode {
         distrusted.retain(|(node, start)| members.get(node).map(|member| member.incarnation) == Some(*start));
         members.retain(|node, member| !distrusted.contains(&(*node, member.incarnation)));
         let address = |member: Member| (self.dial_address(&member.grpc).to_owned(), member.advertise);
-        self.0.internal_tls.advertised().replace(members.into_values().map(address).collect());
+        self.0.config.internal_tls.advertised().replace(members.into_values().map(address).collect());
     }
 
     /// Members with an advertised address; before there is a topology, all nodes that reported one.
@@ -309,12 +291,12 @@ impl LocalNode {
 
     /// Returns the sender of a valid proof.
     pub fn verify_proof(&self, proof: &[u8]) -> Option<NodeId> {
-        self.0.keys.verify_proof(proof, &self.0.nonce)
+        self.0.config.keys.verify_proof(proof, &self.0.nonce)
     }
 
     /// Returns the proof for the node with this nonce.
     pub fn proof_for_nonce(&self, nonce: &Nonce) -> [u8; PROOF] {
-        self.0.keys.prove(self.identity().id, nonce)
+        self.0.config.keys.prove(self.identity().id, nonce)
     }
 
     /// Returns the proof for a node; `None` while its nonce is not known.
@@ -344,17 +326,17 @@ impl LocalNode {
 
     /// Returns the address to dial, which differs from the declared one only in tests.
     pub fn dial_address<'a>(&'a self, address: &'a str) -> &'a str {
-        self.0.detours.get(address).map_or(address, String::as_str)
+        self.0.config.detours.get(address).map_or(address, String::as_str)
     }
 
     /// Returns the address that is dialled before `address`, if the member advertised one.
     pub fn advertised(&self, address: &str) -> Option<String> {
-        self.0.internal_tls.advertised().of(self.dial_address(address))
+        self.0.config.internal_tls.advertised().of(self.dial_address(address))
     }
 
     /// Returns the connector for these addresses.
     pub fn connector(&self) -> tls::StreamConnector {
-        self.0.internal_tls.connector()
+        self.0.config.internal_tls.connector()
     }
 
     /// Marks this node as leaving: from now on it is expected that other members no longer know it.
@@ -406,7 +388,7 @@ impl LocalNode {
             }
             Some(known) => report.incarnation > known.incarnation,
             None => {
-                let declared = self.0.members.get(&report.name).map(|member| &member.grpc);
+                let declared = self.declared_member(&report.name).map(|member| &member.grpc);
                 topology.members.is_empty() && is_advertised && declared == Some(&report.grpc)
             }
         }

@@ -59,7 +59,6 @@ pub(super) struct Inner {
     server: watch::Receiver<RaftServerMetrics<u64, EmptyNode>>,
     pub(super) log: GroupLog,
     snapshots: Arc<Snapshots>,
-    clock: SharedClock,
     /// A standby without any record lags since then.
     pub(super) started: Instant,
     /// When the group was last seen with a leader; at first the start.
@@ -118,7 +117,6 @@ impl RaftGroup {
             raft,
             log: network.log.clone(),
             snapshots,
-            clock: network.clock.clone(),
             started: Instant::now(),
             led_at: Mutex::new(Instant::now()),
             has_caught_up: AtomicBool::new(false),
@@ -175,7 +173,7 @@ impl RaftGroup {
     }
 
     pub fn clock(&self) -> &SharedClock {
-        &self.0.clock
+        &self.0.network.clock
     }
 
     /// Returns whether an entry of an elected leader is committed, so that a majority has all earlier state.
@@ -273,9 +271,9 @@ impl RaftGroup {
         let voters: BTreeSet<_> = members.voters.iter().flatten().collect();
         self.0.elections.show(status.role == Role::Leader, status.term, voters.len());
         self.0.elections.show_role(self.is_standby(), || {
-            match self.0.clock.complete_until().calendar_time() {
+            match self.clock().complete_until().calendar_time() {
                 0 => millis(self.0.started.elapsed()),
-                complete => self.0.clock.estimate().calendar_time().saturating_sub(complete),
+                complete => self.clock().estimate().calendar_time().saturating_sub(complete),
             }
         });
     }
@@ -306,13 +304,13 @@ impl RaftGroup {
             if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
                 group.leader_state().append_accepted(report);
                 if now.log > 0 {
-                    group.0.clock.follow_leader(now);
+                    group.clock().follow_leader(now);
                 }
             }
             if matches!(response, AppendEntriesResponse::Success) && last >= report.log_end {
                 group.0.has_caught_up.store(true, Ordering::Relaxed);
                 if now.log > 0 {
-                    group.0.clock.catch_up(now, report.leader_id.term);
+                    group.clock().catch_up(now, report.leader_id.term);
                 }
             }
             Ok(match response {
