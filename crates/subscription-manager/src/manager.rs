@@ -190,9 +190,7 @@ impl Manager {
         };
 
         let neighbours = member::start(&parts, &node, sip.listen(BACKLOG)?, office, &phases).await;
-        let tally = &parts.services.admin.vitals.tally;
-        let start_driver =
-            |group, events| tally.counting(|| Driver::new(&parts.config, (group, events), &neighbours));
+        let start_driver = |group, events| Driver::new(&parts.config, (group, events), &neighbours);
         let mut drivers = Drivers::new(neighbours.api.demux.clone(), phases.groups.clone(), groups);
         tokio::select! {
             _ = node.ended() => {}

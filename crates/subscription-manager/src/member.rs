@@ -139,7 +139,8 @@ pub async fn start(
     office.start(api.clone(), &phases.background, &phases.links);
 
     let customers = parts.reloader.customers();
-    let neighbours = Neighbours { api, office, shortage, customers, recorder, catalogues };
+    let tally = parts.services.admin.vitals.tally.clone();
+    let neighbours = Neighbours { api, office, shortage, customers, recorder, catalogues, tally };
     let background = &phases.background;
     background
         .spawn("shortage", shortage::monitor(config.node.data.clone(), parts.reloader.subscribe(), measured));

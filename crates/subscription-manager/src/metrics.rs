@@ -125,7 +125,7 @@ metric_list! {
 pub struct Meters {
     pub notifies: Counter,
     pub proposals: Counter,
-    pub publish_to_notify: ChangeTimes,
+    publish_to_notify: Histogram,
     delivered: Counter,
     ok: Counter,
     tally: Arc<Tally>,
@@ -134,9 +134,6 @@ pub struct Meters {
     /// The time of the last timed command, in microseconds. It stands for the commands that are committed until the next one.
     commit_time: u64,
 }
-
-/// The times from the log entries of changes to their first NOTIFYs.
-pub struct ChangeTimes(Histogram, Arc<Tally>);
 
 /// What the drivers of one manager have counted since the last [`Tally::move_to`]. The metrics cannot serve for that: they cannot
 /// be read, and the managers of one process share them.
@@ -149,11 +146,6 @@ pub struct Tally {
     change_microseconds: AtomicU64,
     commits: AtomicU64,
     commit_microseconds: AtomicU64,
-}
-
-tokio::task_local! {
-    /// The tally of the meters that are being registered.
-    static TALLY: Arc<Tally>;
 }
 
 /// A timed command that is not committed after this time has failed, and the next one is timed.
@@ -175,12 +167,11 @@ pub struct Gauges {
 pub struct Requests(BTreeMap<Method, Counter>);
 
 impl Meters {
-    pub fn registered() -> Meters {
-        let tally = TALLY.try_get().unwrap_or_default();
+    pub fn registered(tally: Arc<Tally>) -> Meters {
         Meters {
             notifies: counter!(NOTIFIES),
             proposals: counter!(PROPOSALS),
-            publish_to_notify: ChangeTimes(histogram!(PUBLISH_TO_NOTIFY), tally.clone()),
+            publish_to_notify: histogram!(PUBLISH_TO_NOTIFY),
             delivered: notify_outcomes(Disposition::Delivered),
             ok: responses("200"),
             tally,
@@ -219,6 +210,13 @@ impl Meters {
         }
     }
 
+    /// Records the time from the log entry of a change to its first NOTIFY.
+    pub fn change_notified(&self, time: Duration) {
+        self.publish_to_notify.record(time);
+        self.tally.changes.fetch_add(1, Relaxed);
+        self.tally.change_microseconds.fetch_add(time.as_micros() as u64, Relaxed);
+    }
+
     /// Counts a response by the status in its first line.
     pub fn responded(&self, response: &[u8]) {
         let Some(status) = response.get(8..11).and_then(|status| std::str::from_utf8(status).ok()) else {
@@ -243,21 +241,7 @@ fn answers_ping(response: &[u8]) -> bool {
     memchr::memchr_iter(b'=', head).any(|at| head[at..].starts_with(b"=z9hG4bKping-"))
 }
 
-impl ChangeTimes {
-    pub fn record(&self, time: Duration) {
-        let ChangeTimes(histogram, tally) = self;
-        histogram.record(time);
-        tally.changes.fetch_add(1, Relaxed);
-        tally.change_microseconds.fetch_add(time.as_micros() as u64, Relaxed);
-    }
-}
-
 impl Tally {
-    /// Calls `register`. The [`Meters`] that it registers count in this tally.
-    pub fn counting<T>(self: &Arc<Tally>, register: impl FnOnce() -> T) -> T {
-        TALLY.sync_scope(self.clone(), register)
-    }
-
     /// Adds the counts to a sample, and sets them to 0.
     pub fn move_to(&self, sample: &mut VitalsSample) {
         for (count, sum) in [

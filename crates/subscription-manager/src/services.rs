@@ -66,7 +66,6 @@ impl ManagerServices {
                 waiting,
                 started: Instant::now(),
                 vitals: Vitals::default(),
-                observer: OnceJoined::default(),
                 channels: Arc::default(),
                 promoted: CancellationToken::new(),
             },
@@ -91,8 +90,8 @@ impl ManagerServices {
 
     /// Gives the services what exists only at a member of a cluster.
     pub fn open(&self, node: &Node, backup_health: BackupHealth, observer: Observer) {
-        self.admin.observer.set(observer);
         self.admin.controls.set(ClusterControls {
+            observer,
             backups: node.backups(),
             backup_health,
             steps_left: node.steps_left(),

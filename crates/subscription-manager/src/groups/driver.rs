@@ -34,7 +34,7 @@ use crate::groups::api_link::MemberApi;
 use crate::groups::office::{KnownPbxs, Office};
 use crate::history::writer::HistoryWriter;
 use crate::links::spans::Tracer;
-use crate::metrics::{Gauges, Meters};
+use crate::metrics::{Gauges, Meters, Tally};
 use crate::reload::{ManagerCustomers, ManagerLimits};
 use crate::routing::demux::Routes;
 use crate::routing::input::DriverInput;
@@ -100,6 +100,7 @@ pub struct Neighbours {
     pub customers: watch::Receiver<Arc<ManagerCustomers>>,
     pub recorder: Option<Recorder>,
     pub catalogues: watch::Sender<Option<CatalogueState>>,
+    pub tally: Arc<Tally>,
 }
 
 /// The longest time that a snapshot waits for the history.
@@ -125,7 +126,7 @@ impl Driver {
         (group, events): (Group, GroupEvents),
         neighbours: &Neighbours,
     ) -> Option<Driver> {
-        let Neighbours { api, office, shortage, customers, recorder, catalogues } = neighbours;
+        let Neighbours { api, office, shortage, customers, recorder, catalogues, tally } = neighbours;
         let MemberApi { topology, demux, .. } = &**api;
         // All agents count from the same time, so their periodic work shares a wake-up.
         let clock = Clock::since(runtime::started());
@@ -162,7 +163,7 @@ impl Driver {
             boards: api.boards.clone(),
             history: HistoryWriter::new(recorder.clone(), id, demux.clone()),
             tracer: Tracer::new(config.traces.clone(), id),
-            meters: Meters::registered(),
+            meters: Meters::registered(tally.clone()),
         };
         let last_ticket = ApiTicket(0);
         let gauges = Gauges::registered(id);

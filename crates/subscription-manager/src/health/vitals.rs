@@ -244,7 +244,7 @@ mod tests {
     #[test]
     fn samples_cover_the_last_hour_and_leave_out_the_pings_of_dispatchers() {
         let (mut recent, tally) = (Recent::default(), Arc::<Tally>::default());
-        let meters = tally.counting(Meters::registered);
+        let meters = Meters::registered(tally.clone());
 
         for second in 0..4_000 {
             for (status, branch) in [(200, "a1"), (503, "a2"), (503, "ping-7"), (100, "a3")] {

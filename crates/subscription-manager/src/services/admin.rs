@@ -51,7 +51,6 @@ pub struct AdminService {
     pub(super) waiting: watch::Receiver<String>,
     pub(super) started: Instant,
     pub vitals: Vitals,
-    pub observer: OnceJoined<Observer>,
     pub(super) channels: MemberChannels,
     /// Cancelled when this standby must found the next cluster.
     pub promoted: CancellationToken,
@@ -59,6 +58,7 @@ pub struct AdminService {
 
 /// The parts of a member that only operators use.
 pub(super) struct ClusterControls {
+    pub observer: Observer,
     pub backups: Backups,
     pub backup_health: BackupHealth,
     pub steps_left: watch::Receiver<usize>,
@@ -206,7 +206,7 @@ impl Admin for AdminService {
             Status::unavailable(format!("it runs, but does not take part yet: {}", *self.waiting.borrow()))
         };
         let api = self.link.api().map_err(waits)?;
-        let observer = self.observer.get()?;
+        let observer = &self.controls.get()?.observer;
         observer.processes.record_probe(request.metadata());
         let mut groups = vec![codec::group(&api.system, AgentCounts::default())];
         let slots = api.demux.slots();
@@ -287,12 +287,12 @@ impl Admin for AdminService {
             if members.is_standby() {
                 return Err(Status::unavailable("a standby has no list of dispatchers and API servers"));
             }
-            self.observer.get()?.processes.record_removal(process.contact.clone());
+            self.controls.get()?.observer.processes.record_removal(process.contact.clone());
             info!(process = %name, "An operator has removed a failed process");
             return Ok(Response::new(codec::members(members.status().await)));
         }
         if action == MemberAction::Remove && verdict.is_unserved(name) && !members.is_standby() {
-            self.observer.get()?.processes.record_removal(verdict::ProcessContact::of_address(name));
+            self.controls.get()?.observer.processes.record_removal(verdict::ProcessContact::of_address(name));
             info!(address = %name, "An operator has given up an address of the dispatchers");
             return Ok(Response::new(codec::members(members.status().await)));
         }

@@ -128,9 +128,7 @@ impl Shell for ManagerShell {
             }
             AgentOutput::Traced(step) => self.tracer.note(step),
             AgentOutput::Metric(MetricEvent::NotifyDone(disposition)) => self.meters.notified(disposition),
-            AgentOutput::Metric(MetricEvent::ChangeNotified(delay)) => {
-                self.meters.publish_to_notify.record(delay)
-            }
+            AgentOutput::Metric(MetricEvent::ChangeNotified(delay)) => self.meters.change_notified(delay),
             AgentOutput::Metric(note) => count(note),
             AgentOutput::LoginRefused(refused) => billing::login_refused(&refused),
             AgentOutput::Diverged { index, slot, nodes: [one, other] } => {
