@@ -3,7 +3,7 @@
 //! In the tests of this crate and in `tests/sim`, a host of the `simulation` can take the place of each.
 
 use std::io;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use tonic::transport::{Channel, Endpoint};
 
@@ -25,8 +25,7 @@ pub fn wall() -> u64 {
         return machine.wall();
     }
     // For a clock before 1970 the largest stamp in the log decides.
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
+    runtime::unix_millis()
 }
 
 /// Runs work on a thread that may block. A panic is an error.

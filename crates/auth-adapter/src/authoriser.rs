@@ -16,7 +16,7 @@ use proto::v1::{
     AuthoriseRequest, AuthoriseResponse, BillingLoad, Decision, Health, InvalidatedAccounts,
     ListAccountsRequest, Proof,
 };
-use runtime::Phase;
+use runtime::{Phase, unix_millis};
 use tokio::sync::{broadcast, mpsc, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_stream::wrappers::BroadcastStream;
@@ -24,7 +24,7 @@ use tokio_stream::wrappers::errors::BroadcastStreamRecvError::Lagged;
 use tonic::Status;
 use tracing::{info, warn};
 
-use crate::backend::{AccountChange, AccountPieces, Backend, BillingFailure, unix_millis};
+use crate::backend::{AccountChange, AccountPieces, Backend, BillingFailure};
 use crate::breaker::{Breaker, Permit};
 use crate::cache::{Answers, Found};
 use crate::config::{Fallback, Rules, WhenDown};

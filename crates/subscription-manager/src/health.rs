@@ -65,6 +65,6 @@ impl WorkKind {
 /// Returns the health of work that fails at this moment.
 pub fn failing(reason: String) -> Health {
     let mut health = Health::default();
-    health.failed(crate::wall_clock::now(), reason);
+    health.failed(runtime::unix_millis(), reason);
     health
 }

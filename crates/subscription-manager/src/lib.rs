@@ -21,7 +21,6 @@ mod routing;
 mod services;
 #[cfg(test)]
 mod testing;
-mod wall_clock;
 mod wire;
 
 pub use config::{Auth, ManagerConfig, PeerServer};

@@ -1,5 +1,7 @@
 //! The door between a manager and the office: what the office gives ([`Office`]), and all that it may use of the manager.
 
+pub use runtime::unix_millis as now;
+
 pub use crate::groups::api_link::{ApiLink, MemberApi, OnceJoined, failure};
 pub use crate::groups::catalogue_link::{new_id, refuse_lists};
 pub use crate::groups::office::{GroupJobs, KnownPbxs, Office};
@@ -16,5 +18,4 @@ pub use crate::services::pooled::Pooled;
 pub use crate::services::readers::{is_blocked, seal, unseal};
 pub use crate::services::views::{MAX_PLACES, ReaderViews};
 pub use crate::services::writes::{checked_write, write_of};
-pub use crate::wall_clock::now;
 pub use crate::wire::MAX_MESSAGE_BYTES;

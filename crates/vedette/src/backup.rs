@@ -69,7 +69,7 @@ fn latest_in(folder: &Path) -> anyhow::Result<PathBuf> {
 
 fn contents(backup: &BackupBegin, inventory: &BackupInventory, seen: &Seen) -> String {
     let topology = &backup.topology;
-    let age = match restore::now().checked_sub(backup.taken_at) {
+    let age = match runtime::unix_millis().checked_sub(backup.taken_at) {
         Some(age) => format!("{} ago", ctl::span(age / 1000)),
         None => "ahead of this machine's clock".to_owned(),
     };

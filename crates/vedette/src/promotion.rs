@@ -12,7 +12,7 @@ use subscription_manager::GroupConverter;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::{restore, telemetry};
+use crate::telemetry;
 
 /// The time for the answer to the operator to leave.
 const ANSWER: Duration = Duration::from_millis(100);
@@ -53,7 +53,7 @@ pub async fn found_cluster(data: PathBuf) -> anyhow::Result<()> {
             data: &data,
             replace: true,
             name: None,
-            now: restore::now(),
+            now: runtime::unix_millis(),
             purpose: RestorePurpose::Recovery,
         };
         let mut converter = GroupConverter::for_promotion();

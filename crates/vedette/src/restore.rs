@@ -3,7 +3,6 @@
 use std::fs::File;
 use std::io::{self, IsTerminal, Read};
 use std::path::{Path, PathBuf};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, anyhow, bail};
 use cluster::{BackupBegin, BackupPart, Founded, Founder, GroupStart, RestorePurpose};
@@ -67,8 +66,9 @@ pub fn run(args: &Args) -> anyhow::Result<()> {
     let mut seen = Seen::default();
     let mut progress = Progress::default();
     let purpose = if args.drill { RestorePurpose::Drill } else { RestorePurpose::Recovery };
+    let now = runtime::unix_millis();
     let founder =
-        Founder { data: &args.data, replace: args.replace, name: args.name.as_deref(), now: now(), purpose };
+        Founder { data: &args.data, replace: args.replace, name: args.name.as_deref(), now, purpose };
     let mut converter = GroupConverter::default();
     let convert = |lost, start: &GroupStart<'_>| converter.convert(lost, start);
     let watch = |part: &BackupPart| {
@@ -223,9 +223,4 @@ fn effects_outside(backup: &BackupBegin) -> String {
     } else {
         format!("{REAL}\nUnder another `secret` {HELD}\n")
     }
-}
-
-pub fn now() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }

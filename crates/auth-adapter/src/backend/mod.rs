@@ -5,7 +5,7 @@ pub mod billing;
 pub mod billing_connector;
 pub mod http_json;
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use futures_util::stream::BoxStream;
 use placement::PresentityKey;
@@ -128,9 +128,4 @@ pub enum BadBackend {
     Files(#[from] tls::BadFiles),
     #[error(transparent)]
     Http(#[from] http_json::BadHttpConfig),
-}
-
-/// Returns the time for a [`Health`].
-pub(crate) fn unix_millis() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64
 }

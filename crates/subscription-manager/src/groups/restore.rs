@@ -88,7 +88,7 @@ impl GroupConverter {
         };
         SourceChange {
             presentity: catalogue::audit_key().as_str().into(),
-            at: crate::wall_clock::now(),
+            at: runtime::unix_millis(),
             group,
             position,
             source: "".into(),

@@ -14,13 +14,13 @@ use parking_lot::Mutex;
 use placement::Topology;
 use presence_agent::LinkId;
 use proto::v1::{NodeEvent, NodeVitals, VitalsSample, Work};
+use runtime::unix_millis;
 use tokio::sync::watch;
 use tokio::time::sleep;
 use verdict::{Finding, FindingKind, FindingSeverity, ServicePart};
 
 use crate::groups::api_link::{ApiLink, MemberApi};
 use crate::metrics::Tally;
-use crate::wall_clock::now;
 
 const SAMPLE_SECONDS: u64 = 10;
 const MAX_SAMPLES: usize = 360;
@@ -98,7 +98,7 @@ impl Vitals {
     pub fn record_findings(&self, findings: &[Finding]) {
         let mut recent = self.recent.lock();
         let mut known = std::mem::take(&mut recent.findings);
-        recent.compare(now(), &mut known, findings.iter().filter_map(of_finding).collect());
+        recent.compare(unix_millis(), &mut known, findings.iter().filter_map(of_finding).collect());
         recent.findings = known;
     }
 }
@@ -107,7 +107,8 @@ impl Vitals {
 pub async fn record(link: ApiLink, vitals: Vitals, data: PathBuf, dispatchers: Dispatchers) {
     let Ok(api) = link.api() else { return };
     let Vitals { tally, recent } = &vitals;
-    recent.lock().add_event(now(), format!("Manager {} started with version {VERSION}", api.name), false);
+    let start = format!("Manager {} started with version {VERSION}", api.name);
+    recent.lock().add_event(unix_millis(), start, false);
     let locally = async {
         let mut known = Conditions::new();
         // The first comparison waits too, so that an election at the start is no event.
@@ -117,8 +118,8 @@ pub async fn record(link: ApiLink, vitals: Vitals, data: PathBuf, dispatchers: D
             let present = local_conditions(api, &connected);
             {
                 let mut recent = recent.lock();
-                recent.add_counts(now() / 1_000, tally);
-                recent.compare(now(), &mut known, present);
+                recent.add_counts(unix_millis() / 1_000, tally);
+                recent.compare(unix_millis(), &mut known, present);
                 recent.dispatchers = connected;
             }
             runtime::tick(COMPARE_EVERY).await;

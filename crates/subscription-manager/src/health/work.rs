@@ -10,6 +10,7 @@ use metrics::gauge;
 use placement::NodeId;
 use presence_agent::auth::demo;
 use proto::v1::{Health, Work};
+use runtime::unix_millis;
 use tokio::sync::watch;
 use tracing::debug;
 
@@ -23,7 +24,6 @@ use crate::health::sites::absent_site;
 use crate::health::{WorkKind, failing};
 use crate::metrics::{WORK_FAILING, WORK_LAST_SUCCESS};
 use crate::routing::input::DriverInput;
-use crate::wall_clock::now;
 
 /// This manager's part of the gauges, by kind and name: the number of failing things, and the last success.
 #[derive(Default)]
@@ -58,7 +58,7 @@ pub async fn collect(
         let time = api.clocks.wall_time();
         let mut all = vec![WorkKind::Clock.work("", clock.update(&api.clocks.report(), time))];
         if let Some(auth) = &api.auth {
-            all.push(WorkKind::Billing.work("", billing.update(auth.billing_health().await, now())));
+            all.push(WorkKind::Billing.work("", billing.update(auth.billing_health().await, unix_millis())));
         }
         all.extend(certificate(api, &internal_tls));
         all.extend(catalogue(api));

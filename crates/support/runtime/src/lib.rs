@@ -1,9 +1,10 @@
-//! What every shell needs from its process: threads, supervised tasks, memory, and the list of its metrics.
+//! What every shell needs from its process: threads, supervised tasks, memory, the time, and the list of its metrics.
 
 pub mod allocator;
 mod metric_list;
 mod supervisor;
 mod threads;
+mod wall_clock;
 
 #[doc(hidden)]
 pub use metrics;
@@ -13,3 +14,4 @@ pub use self::threads::{
     end_turn, in_pool, is_in_pool, long_step, movable, run, spawn, spawn_blocking, spawn_in_pool, started,
     tick,
 };
+pub use self::wall_clock::unix_millis;

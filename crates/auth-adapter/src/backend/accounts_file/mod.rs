@@ -17,13 +17,13 @@ use format::Loaded;
 use futures_util::{StreamExt, stream};
 use parking_lot::Mutex;
 use proto::v1::{AuthoriseResponse, Health, ListAccountsRequest, ListedAccounts};
-use runtime::spawn_blocking;
+use runtime::{spawn_blocking, unix_millis};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 use tonic::Status;
 use tracing::{error, info, warn};
 
-use super::{AccountChange, AccountPieces, Backend, BillingFailure, MAX_LISTED, unix_millis};
+use super::{AccountChange, AccountPieces, Backend, BillingFailure, MAX_LISTED};
 use crate::accounts::{Accounts, Changed};
 use crate::request::AuthorisationRequest;
 use crate::response::MAX_ADDRESSES;
