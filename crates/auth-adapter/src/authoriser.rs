@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use ::metrics::{counter, gauge};
 use arc_swap::ArcSwap;
 use futures_util::{Stream, StreamExt};
 use parking_lot::Mutex;
@@ -251,7 +252,7 @@ impl Authoriser {
             // A manager that lags has missed changes, and would keep answers that are outdated. So it drops all answers. That ends no
             // subscription of a former password, so the missed passwords are named.
             Err(Lagged(missed)) => {
-                metrics::lagged();
+                counter!(metrics::LAGGED).increment(1);
                 let new_passwords = authoriser.state.lock().sent.of_reports(next..next + missed);
                 next += missed;
                 InvalidatedAccounts { all: true, new_passwords, ..InvalidatedAccounts::default() }
@@ -390,7 +391,7 @@ impl Authoriser {
         let Err(broadcast::error::SendError(unsent)) = self.invalidations.send(invalidations) else { return };
         let now = self.now();
         let dropped = state.unsent.add(unsent, now);
-        metrics::dropped_names(dropped);
+        counter!(metrics::DROPPED_NAMES).increment(dropped as u64);
         if dropped > 0 && now >= state.next_warning {
             state.next_warning = now + WARNING_INTERVAL;
             warn!(
@@ -647,7 +648,7 @@ impl State {
             is_down,
             ..recent
         };
-        metrics::account_entries(self.cache.account_entries());
+        gauge!(metrics::CACHED_ACCOUNTS).set(self.cache.account_entries() as f64);
         metrics::gauges(self.cache.len(), &load, self.breaker.state());
         load
     }

@@ -73,36 +73,12 @@ pub(crate) fn cache(found: &'static str) {
     counter!(CACHE, "found" => found).increment(1);
 }
 
-pub(crate) fn account_entries(count: usize) {
-    gauge!(CACHED_ACCOUNTS).set(count as f64);
-}
-
-pub(crate) fn joined() {
-    counter!(JOINED).increment(1);
-}
-
-pub(crate) fn full() {
-    counter!(FULL).increment(1);
-}
-
 pub(crate) fn call(took: Duration, failure: Option<&'static str>) {
     counter!(CALLS).increment(1);
     histogram!(CALL_SECONDS).record(took.as_secs_f64());
     if let Some(reason) = failure {
         counter!(CALLS_FAILED, "reason" => reason).increment(1);
     }
-}
-
-pub(crate) fn waited(wait: Duration) {
-    histogram!(QUEUE_SECONDS).record(wait.as_secs_f64());
-}
-
-pub(crate) fn skipped() {
-    counter!(SKIPPED).increment(1);
-}
-
-pub(crate) fn expired() {
-    counter!(EXPIRED).increment(1);
 }
 
 pub(crate) fn gauges(cached: usize, load: &BillingLoad, breaker: State) {
@@ -129,14 +105,6 @@ pub(crate) fn when_down(method: Method, answer: &'static str) {
 
 pub(crate) fn invalidated(scope: &'static str, count: usize) {
     counter!(INVALIDATIONS, "scope" => scope).increment(count as u64);
-}
-
-pub(crate) fn dropped_names(count: usize) {
-    counter!(DROPPED_NAMES).increment(count as u64);
-}
-
-pub(crate) fn lagged() {
-    counter!(LAGGED).increment(1);
 }
 
 /// Counts a manager that receives changes, until it is dropped.

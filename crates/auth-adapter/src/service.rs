@@ -151,10 +151,10 @@ impl AuthAdapter {
         let AuthAdapter { supervisor, billing, authoriser, waiting, .. } = self;
         let serving = supervisor.phase("serving");
 
-        let service = Service { authoriser: authoriser.clone(), shutdown: serving.stopping() };
+        let service =
+            Service { authoriser: authoriser.clone(), reporter: self.reporter, shutdown: serving.stopping() };
         let incoming = self.internal_tls.accept(self.listener, tls::Protocol::Grpc);
-        let server = serve_grpc(incoming, service, Lister(authoriser.clone()), OwnReport(self.reporter));
-        serving.spawn_vital("the gRPC server", server);
+        serving.spawn_vital("the gRPC server", serve_grpc(incoming, service));
         billing
             .spawn_vital("following the accounts", follow_accounts(authoriser.clone(), billing.stopping()));
         billing.spawn("reaching billing", async move { authoriser.reach(&waiting).await });
@@ -168,20 +168,15 @@ impl AuthAdapter {
 }
 
 /// Serves until the shutdown of `service`, and then until the open requests are answered or [`DRAIN_TIME`] has passed.
-async fn serve_grpc(
-    incoming: tls::Incoming,
-    service: Service,
-    lister: Lister,
-    report: OwnReport,
-) -> anyhow::Result<()> {
+async fn serve_grpc(incoming: tls::Incoming, service: Service) -> anyhow::Result<()> {
     let shutdown = service.shutdown.clone();
     let serving = Server::builder()
         .max_concurrent_streams(MAX_OPEN)
         .http2_keepalive_interval(Some(PING_EVERY))
         .http2_max_pending_accept_reset_streams(Some(tls::MAX_PENDING_RESETS))
         .add_service(BillingHealthServer::new(service.clone()))
-        .add_service(SupportServer::new(report))
-        .add_service(AccountListServer::new(lister))
+        .add_service(SupportServer::new(service.clone()))
+        .add_service(AccountListServer::new(service.clone()))
         .add_service(AuthStreamServer::new(service.clone()).max_decoding_message_size(MAX_QUESTION))
         .add_service(AuthServer::new(service).max_decoding_message_size(MAX_QUESTION))
         .serve_with_incoming_shutdown(incoming, shutdown.clone().cancelled_owned());
@@ -223,31 +218,28 @@ fn backend(
 #[derive(Clone)]
 struct Service {
     authoriser: Arc<Authoriser>,
+    reporter: Option<SupportReporter>,
     shutdown: CancellationToken,
 }
 
-/// Passes the list of the back end on. A shutdown does not end the stream, because a short list would hide people.
-struct Lister(Arc<Authoriser>);
-
-impl AccountList for Lister {
+impl AccountList for Service {
     type ListAccountsStream = AccountPieces;
 
+    /// Passes the list of the back end on. A shutdown does not end the stream, because a short list would hide people.
     async fn list_accounts(
         &self,
         request: Request<ListAccountsRequest>,
     ) -> Result<Response<AccountPieces>, Status> {
-        self.0.list(request.into_inner()).await.map(Response::new)
+        self.authoriser.list(request.into_inner()).await.map(Response::new)
     }
 }
 
-struct OwnReport(Option<SupportReporter>);
-
-impl Support for OwnReport {
+impl Support for Service {
     async fn collect_reports(
         &self,
         _: Request<CollectReportsRequest>,
     ) -> Result<Response<CollectedReports>, Status> {
-        let reports = self.0.iter().map(|report| report()).collect();
+        let reports = self.reporter.iter().map(|report| report()).collect();
         Ok(Response::new(CollectedReports { reports, ..CollectedReports::default() }))
     }
 }

@@ -4,6 +4,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ::metrics::{counter, histogram};
 use placement::PresentityKey;
 use proto::v1::AuthoriseResponse;
 use tokio::sync::watch;
@@ -53,7 +54,7 @@ impl Authoriser {
         let domain = request.account.domain();
         let Ok(place) = state.queue.push(call, domain, priority, now) else {
             debug!(domain, "The queue of calls to billing is full (`auth.queue`)");
-            metrics::full();
+            counter!(metrics::FULL).increment(1);
             state.recent.refused(now);
             return None;
         };
@@ -96,7 +97,7 @@ impl Authoriser {
         let is_paused = state.slow_requests.is_paused(key, self.rules.load().breaker.open, now);
         if is_paused {
             debug!(account = %key.account, "Two calls for this request have timed out, so its calls pause");
-            metrics::skipped();
+            counter!(metrics::SKIPPED).increment(1);
         }
         is_paused
     }
@@ -107,7 +108,7 @@ impl Authoriser {
             // One receiver is that of the pending call. A call that all requests have left would only delay those that still wait.
             let is_wanted = call.result.receiver_count() > 1;
             if !is_wanted {
-                metrics::expired();
+                counter!(metrics::EXPIRED).increment(1);
                 state.recent.refused(now);
             }
             // An answer without billing takes no time. As a call it would make billing look faster than it is.
@@ -128,7 +129,7 @@ impl Authoriser {
                 // The answer will be newer than any change during the wait.
                 pending.outdated = false;
             }
-            metrics::waited(turn.waited);
+            histogram!(metrics::QUEUE_SECONDS).record(turn.waited.as_secs_f64());
             state.recent.began(turn.waited, now);
             self.calls.spawn("call to billing", self.clone().make_call(call, turn, permit));
         }
@@ -159,7 +160,7 @@ impl State {
         if let Some(place) = call.place.take_if(|place| priority < place.priority) {
             call.place = Some(self.queue.requeue(place, priority));
         }
-        metrics::joined();
+        counter!(metrics::JOINED).increment(1);
         Some(call.result.clone())
     }
 
