@@ -52,7 +52,6 @@ pub struct Dispatcher {
     receiver: Arc<Receiver>,
     phone_listeners: Vec<PhoneListener>,
     inner: TcpListener,
-    listeners: Vec<SocketAddr>,
     inner_address: SocketAddr,
     connect_requests: mpsc::Receiver<ConnectRequest>,
     wanted_hops: mpsc::UnboundedReceiver<HopLink>,
@@ -127,7 +126,7 @@ impl Dispatcher {
             port_checks: Mutex::default(),
             hep: config.hep.clone().map(crate::hep::Hep::new),
             local,
-            bound: listeners.clone(),
+            bound: listeners,
             ports,
             upstreams: UpstreamLinks::default(),
             reloaded: watch::Sender::new(Arc::new(config.clone())),
@@ -139,7 +138,6 @@ impl Dispatcher {
             receiver,
             phone_listeners,
             inner,
-            listeners,
             inner_address,
             connect_requests,
             wanted_hops,
@@ -161,7 +159,7 @@ impl Dispatcher {
 
     /// Returns the bound addresses of the public listeners, in the order of the configuration.
     pub fn listeners(&self) -> &[SocketAddr] {
-        &self.listeners
+        &self.receiver.bound
     }
 
     /// Returns the bound address of the inner listener.
@@ -201,7 +199,7 @@ impl Dispatcher {
     }
 
     async fn run(self, drain: CancellationToken, shutdown: CancellationToken) {
-        let Dispatcher { receiver, listeners, .. } = self;
+        let receiver = self.receiver;
         let supervisor = Supervisor::default();
         // The phases in the order in which they stop. Connections and timers outlast the listeners, so that pending requests are answered.
         let accepting = supervisor.phase("accepting");
@@ -214,7 +212,7 @@ impl Dispatcher {
         serving.spawn("hops", open_hops(self.wanted_hops, receiver.clone(), serving.clone()));
         let pbxs_listed = shutdown.child_token();
         start_following_pbxs(&serving, &receiver, pbxs_listed.clone());
-        start_watching_addresses(&serving, &receiver, &listeners);
+        start_watching_addresses(&serving, &receiver);
         start_links_to_managers(&serving, &receiver, self.inner);
         start_refreshing_certificates(&serving, &receiver.config);
         serving.spawn("HEP copies", send_copies(receiver.clone()));
@@ -227,11 +225,11 @@ impl Dispatcher {
             accepting.spawn("listener", listener.serve(receiver.clone(), serving.clone()));
         }
         start_timers(&serving, &receiver);
-        log_start(&receiver, &listeners, self.inner_address);
+        log_start(&receiver, self.inner_address);
 
         shutdown.run_until_cancelled(drain.cancelled()).await;
         if !shutdown.is_cancelled() {
-            let has_virtual_address = listeners.iter().any(self.may_be_virtual);
+            let has_virtual_address = receiver.bound.iter().any(self.may_be_virtual);
             shutdown.run_until_cancelled(hand_over_phones(&receiver, &accepting, has_virtual_address)).await;
             shutdown.cancelled().await;
         }
@@ -257,9 +255,9 @@ fn start_following_pbxs(serving: &Phase, receiver: &Arc<Receiver>, listed: Cance
 }
 
 /// Call this before the first ping. Otherwise that ping would offer the managers a listener whose address is at another host.
-fn start_watching_addresses(serving: &Phase, receiver: &Arc<Receiver>, listeners: &[SocketAddr]) {
-    virtual_addresses::check(listeners, receiver);
-    serving.spawn("virtual addresses", virtual_addresses::watch(listeners.to_vec(), receiver.clone()));
+fn start_watching_addresses(serving: &Phase, receiver: &Arc<Receiver>) {
+    virtual_addresses::check(receiver);
+    serving.spawn("virtual addresses", virtual_addresses::watch(receiver.clone()));
 }
 
 fn start_links_to_managers(serving: &Phase, receiver: &Arc<Receiver>, inner: TcpListener) {
@@ -294,8 +292,8 @@ fn start_timers(serving: &Phase, receiver: &Arc<Receiver>) {
     }
 }
 
-fn log_start(receiver: &Receiver, listeners: &[SocketAddr], inner: SocketAddr) {
-    info!(?listeners, %inner, "The dispatcher is started");
+fn log_start(receiver: &Receiver, inner: SocketAddr) {
+    info!(listeners = ?receiver.bound, %inner, "The dispatcher is started");
     let possible = receiver.descriptors.for_phones();
     let wanted = receiver.config.limits.connections;
     if possible < wanted {

@@ -23,7 +23,6 @@ pub struct Link {
     pub left: CancellationToken,
     /// Ends the pause between two attempts to connect.
     pub seen: Notify,
-    pub queue: usize,
     pub outbox: Mutex<Option<Arc<Outbox>>>,
     /// The last reason why the manager did not serve.
     failure: Mutex<String>,
@@ -31,15 +30,13 @@ pub struct Link {
 }
 
 impl Link {
-    /// `queue`: bytes that may wait to be written.
-    pub fn new(id: ManagerId, name: &str, address: SocketAddr, queue: usize) -> Link {
+    pub fn new(id: ManagerId, name: &str, address: SocketAddr) -> Link {
         Link {
             id,
             name: name.to_owned(),
             address: watch::Sender::new(address),
             left: CancellationToken::new(),
             seen: Notify::new(),
-            queue,
             outbox: Mutex::new(None),
             failure: Mutex::new("not connected yet".to_owned()),
             pings: AtomicU32::new(0),

@@ -36,8 +36,8 @@ impl Members {
         Members { members: Vec::new(), next: ManagerId(1) }
     }
 
-    /// Returns the members for this list. Managers keep their links; `queue` is the byte limit for those of new ones.
-    pub fn changed_to(&self, managers: &[ManagerAddress], queue: usize) -> MemberChange {
+    /// Returns the members for this list. Managers keep their links.
+    pub fn changed_to(&self, managers: &[ManagerAddress]) -> MemberChange {
         let mut members: Vec<Member> = Vec::with_capacity(managers.len());
         let mut joined = Vec::new();
         let mut next = self.next;
@@ -46,7 +46,7 @@ impl Members {
                 continue;
             }
             let link = self.named(&manager.name).cloned().unwrap_or_else(|| {
-                let link = Link::new(next, &manager.name, manager.sip, queue);
+                let link = Link::new(next, &manager.name, manager.sip);
                 let link = Arc::new(link);
                 next.0 += 1;
                 joined.push(link.clone());
@@ -124,7 +124,7 @@ mod tests {
             .map(|n| ManagerAddress { name: format!("m{n}"), sip: "127.0.0.1:1".parse().unwrap() })
             .collect();
 
-        let change = Members::none().changed_to(&crowd, 1_000);
+        let change = Members::none().changed_to(&crowd);
 
         assert_eq!(change.members.links().count(), ManagerId::MAX);
     }
@@ -132,7 +132,7 @@ mod tests {
     fn changed(members: &Members, managers: &[(&str, u16)]) -> MemberChange {
         let manager =
             |(name, port): &(&str, u16)| ManagerAddress { name: (*name).into(), sip: address(*port) };
-        members.changed_to(&managers.iter().map(manager).collect::<Vec<_>>(), 1_000)
+        members.changed_to(&managers.iter().map(manager).collect::<Vec<_>>())
     }
 
     fn ids(links: &[Arc<Link>]) -> Vec<ManagerId> {

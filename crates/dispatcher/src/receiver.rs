@@ -241,7 +241,7 @@ impl Receiver {
 
     /// Replaces the members. Returns the new links, which the caller must run.
     pub fn set_members(&self, managers: &[ManagerAddress]) -> Vec<Arc<Link>> {
-        let change = self.members.load().changed_to(managers, self.config.limits.link_queue);
+        let change = self.members.load().changed_to(managers);
         let members = Arc::new(change.members);
         self.members.store(members.clone());
         self.proxy.lock().set_managers(members.links().map(|link| (link.name.as_str(), link.id)));

@@ -13,17 +13,17 @@ use tracing::{debug, info, warn};
 use crate::receiver::Receiver;
 use crate::transport::source_addresses::is_present;
 
-/// Checks the addresses once for each ping. `bound` has the addresses of all public listeners, in their order.
-pub async fn watch(bound: Vec<SocketAddr>, receiver: Arc<Receiver>) {
-    while bound.iter().any(can_move) {
+/// Checks the addresses once for each ping.
+pub async fn watch(receiver: Arc<Receiver>) {
+    while receiver.bound.iter().any(can_move) {
         runtime::tick(receiver.config.timings.ping).await;
-        check(&bound, &receiver);
+        check(&receiver);
     }
 }
 
 /// Records which listeners have their address.
-pub fn check(bound: &[SocketAddr], receiver: &Receiver) {
-    for (listener, address) in bound.iter().enumerate().filter(|(_, address)| can_move(address)) {
+pub fn check(receiver: &Receiver) {
+    for (listener, address) in receiver.bound.iter().enumerate().filter(|(_, address)| can_move(address)) {
         match is_present(*address) {
             Ok(is_present) if is_present == receiver.local.is_present(listener) => {}
             Ok(is_present) => {
@@ -32,7 +32,7 @@ pub fn check(bound: &[SocketAddr], receiver: &Receiver) {
                     info!(%address, "This host has the address of a listener");
                 } else {
                     info!(%address, "This host lacks the address of a listener. A dispatcher that has the address serves its phones");
-                    if let Some(first) = listed_before(bound, listener, &receiver.local)
+                    if let Some(first) = listed_before(&receiver.bound, listener, &receiver.local)
                         .filter(|_| !receiver.upstreams.is_empty())
                     {
                         warn!(

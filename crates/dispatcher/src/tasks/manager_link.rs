@@ -120,7 +120,7 @@ fn not_reached(link: &Link, why: impl ToString, receiver: &Receiver) {
 
 /// Exchanges messages and pings until the connection breaks or the manager does not answer.
 async fn serve(link: &Arc<Link>, stream: tls::Stream, address: SocketAddr, receiver: &Arc<Receiver>) {
-    let outbox = Arc::new(Outbox::new(link.queue));
+    let outbox = Arc::new(Outbox::new(receiver.config.limits.link_queue));
     receiver.proxy.lock().manager_connected(link.id);
     *link.outbox.lock() = Some(outbox.clone());
 
