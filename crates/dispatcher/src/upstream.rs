@@ -66,10 +66,6 @@ impl UpstreamLinks {
         self.0.read().get(&position).cloned()
     }
 
-    pub fn all(&self) -> BTreeMap<usize, Arc<UpstreamLink>> {
-        self.0.read().clone()
-    }
-
     pub fn len(&self) -> usize {
         self.0.read().len()
     }

@@ -298,7 +298,8 @@ impl Observer {
         self.report_bindings(now);
     }
 
-    pub fn calls(&self) -> usize {
+    #[cfg(test)]
+    fn calls(&self) -> usize {
         self.calls.len()
     }
 

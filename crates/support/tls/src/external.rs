@@ -96,11 +96,6 @@ impl ExternalTls {
         self.watched.clone().keep_fresh().await;
     }
 
-    /// Checks the files once, and blocks meanwhile. New content is used when two consecutive checks find the same.
-    pub fn check_files(&self) {
-        self.watched.check_files();
-    }
-
     /// Performs the handshake over a connection. The certificate must be valid for `host`. The caller limits the duration.
     pub async fn open(&self, socket: TcpStream, host: &str, protocol: Protocol) -> io::Result<Stream> {
         let _ = socket.set_nodelay(true);

@@ -115,7 +115,8 @@ impl InternalTls {
     }
 
     /// Checks the files once. A change is used when two consecutive checks find the same content.
-    pub fn check_files(&self) {
+    #[cfg(test)]
+    pub(crate) fn check_files(&self) {
         self.mutual.iter().for_each(|watched| watched.check_files());
     }
 
