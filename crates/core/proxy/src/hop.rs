@@ -4,13 +4,13 @@
 //! dispatcher names itself in the parameter `at` of the Via, Path and Record-Route that it writes, encrypted and signed. Another
 //! dispatcher then sends the message to its inner address, in a signed envelope:
 //!
-//! * a request, ready for the phone, with the flow of that phone;
+//! * a request, ready for the phone, with the flow of that phone. If the sender is connected to that phone's proxy, it asks to get the
+//!   request back in case that flow has ended. Dispatchers of 0.5.0 neither ask for that nor do it;
 //! * a response, as it was received, with the flow that it came over;
 //! * a response, ready for its flow, back to the dispatcher that received it, if the address of that flow has moved there. Dispatchers of
 //!   0.3.0 do not name themselves in their envelopes, and so get no such response.
 //!
-//! The envelope has no Via, so it gets no response, and a dispatcher of an older release drops it. A ready message takes no further hop,
-//! except that a dispatcher that stops returns a new call which the sender can deliver itself.
+//! The envelope has no Via, so it gets no response, and a dispatcher of an older release drops it.
 
 use std::net::SocketAddr;
 
@@ -75,7 +75,7 @@ impl Hops {
         self.envelope(flow, &self.own, message)
     }
 
-    /// Wraps a request that this dispatcher can also deliver itself.
+    /// Wraps a request that the other dispatcher sends back if the flow has ended.
     pub fn wrap_returnable(&self, flow: &FlowToken, request: &[u8]) -> Bytes {
         self.envelope(flow, &[&self.own, RETURNABLE].concat(), request)
     }

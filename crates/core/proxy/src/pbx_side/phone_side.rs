@@ -46,13 +46,16 @@ impl PbxSide {
             }
             return self.relayed_response(&message, &flow, cx);
         }
-        // A proxy answers on the connection of the request. The call may ring for longer than this dispatcher runs, and its 200 would be lost.
-        if cx.presence.is_draining
-            && Hops::is_returnable(envelope)
+        // The sender has a connection that the proxy has opened. A new connection from here may be refused by a proxy that knows only a
+        // balancer, and if this dispatcher stops, it ends while the call rings.
+        if Hops::is_returnable(envelope)
+            && cx.presence.has_lost_proxy(&flow, cx.network)
             && let Some(sender) = self.relay.hops.sender(envelope)
-            && cx.network.send_to_dispatcher(sender, envelope.bytes().clone()).is_ok()
         {
-            return;
+            let returned = self.relay.hops.wrap(&without_connection(&token), message.bytes());
+            if cx.network.send_to_dispatcher(sender, returned).is_ok() {
+                return;
+            }
         }
         if self.deliver_here(&message, &token, message.bytes().clone(), cx).is_err() {
             self.fail_delivery(&message, &flow, cx);
@@ -124,7 +127,7 @@ impl PbxSide {
         )?;
         self.tryings.prepare(*key, message, from, &cx.presence.settings.limits.inner_message);
         let sent = match self.other_dispatcher(phone, &cx.presence.local) {
-            Some(to) => self.deliver_through(to, message, &phone.token, &bytes, cx),
+            Some(to) => self.deliver_through(to, message, &phone.token, bytes, cx),
             None => self.deliver_here(message, &phone.token, bytes, cx),
         };
         // If the phone is gone, so is its call.
@@ -219,33 +222,25 @@ impl PbxSide {
         phone.dispatcher.filter(|_| !is_shared)
     }
 
-    /// Sends a request through the dispatcher that has the phone's connection, or over this dispatcher's connection to the phone's proxy
-    /// if that dispatcher is gone, or returns a new call because it stops.
+    /// Sends a request through the dispatcher of the phone's flow. If that flow was the connection of a trusted proxy and has ended, alone
+    /// or with its dispatcher, the request goes from here.
     fn deliver_through(
         &self,
         dispatcher: SocketAddr,
         request: &Message,
         token: &FlowToken,
-        bytes: &Bytes,
+        bytes: Bytes,
         cx: &mut Context,
     ) -> Result<Option<Flow>, ProxyRefusal> {
-        let is_new_call =
-            request.method() == Method::Invite && request.to().is_ok_and(|to| to.tag().is_none());
-        let envelope =
-            if is_new_call && cx.presence.own_connection_to_proxy(token, bytes, cx.network).is_some() {
-                self.relay.hops.wrap_returnable(token, bytes)
-            } else {
-                self.relay.hops.wrap(token, bytes)
-            };
+        let here = without_connection(token);
+        let envelope = match cx.presence.own_connection_to_proxy(&here, &bytes, cx.network) {
+            Some(_) => self.relay.hops.wrap_returnable(token, &bytes),
+            None => self.relay.hops.wrap(token, &bytes),
+        };
         match cx.network.send_to_dispatcher(dispatcher, envelope) {
             Ok(()) => Ok(None),
-            Err(Unsent::Full) => Err(ProxyRefusal::FlowFailed),
-            Err(Unsent::Gone) => {
-                let to = cx.presence.own_connection_to_proxy(token, bytes, cx.network);
-                let to = to.ok_or(ProxyRefusal::FlowFailed)?;
-                cx.network.request_phone(&to, bytes.clone()).map_err(|_| ProxyRefusal::FlowFailed)?;
-                Ok(Some(to))
-            }
+            Err(Unsent::Gone) if token.transport.reliable() => self.deliver_here(request, &here, bytes, cx),
+            Err(_) => Err(ProxyRefusal::FlowFailed),
         }
     }
 
@@ -259,6 +254,11 @@ impl PbxSide {
         let to = deliver::flow_of(token, &cx.presence.local)?;
         cx.presence.deliver(request, PhoneDelivery { to, bytes }, cx.now, cx.network)
     }
+}
+
+/// Returns a token for use at another dispatcher, where the number of its connection may belong to another phone.
+fn without_connection(token: &FlowToken) -> FlowToken {
+    FlowToken { connection: 0, ..*token }
 }
 
 /// Returns the key under which a transaction between two phones is observed at its sender. The receiver has the key itself.

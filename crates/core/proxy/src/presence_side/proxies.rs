@@ -135,14 +135,14 @@ impl PresenceSide {
     }
 
     /// Returns whether a flow is the connection of a trusted peer, and is not open at this dispatcher.
-    pub(super) fn has_lost_proxy(&self, to: &Flow, network: &dyn Network) -> bool {
+    pub fn has_lost_proxy(&self, to: &Flow, network: &dyn Network) -> bool {
         // Check the trust last. It reads all trusted peers, and most requests have an open connection.
         to.transport.reliable()
             && (to.connection == 0 || !network.is_open(to.connection))
             && self.forwarder.is_trusted(to.remote.ip())
     }
 
-    /// Returns a connection of the proxy to which an edited request goes, in place of the one in the token of another dispatcher.
+    /// Returns a connection of the proxy to which an edited request goes, in place of the one in a token that is not open here.
     pub fn own_connection_to_proxy(
         &mut self,
         token: &FlowToken,
@@ -150,7 +150,7 @@ impl PresenceSide {
         network: &dyn Network,
     ) -> Option<Flow> {
         // The request names the token's listener in its Via. Without that listener, its responses would be dropped here.
-        let recorded = flow_of(token, &self.local).ok()?;
+        let recorded = flow_of(token, &self.local).ok().filter(|flow| self.has_lost_proxy(flow, network))?;
         let edited = self.parse(edited.clone())?;
         let (proxy, _) = next_proxy(&edited, &recorded)?;
         self.proxies.choose(&proxy, false, network)

@@ -89,72 +89,42 @@ fn a_connection_at_another_dispatcher_is_reached_in_one_hop() {
 }
 
 #[test]
-fn a_call_takes_another_connection_of_a_trusted_proxy_only_if_the_dispatcher_of_its_path_is_gone() {
-    let edge = Flow { transport: Transport::Tcp, connection: 7, ..udp("198.51.100.7:40000") };
-    let second = Flow { connection: 8, ..edge };
-    for (is_gone, name, is_sent_here) in
-        [(true, "192.168.1.7", true), (false, "192.168.1.7", false), (true, "192.168.1.8", false)]
-    {
+fn a_call_takes_its_recorded_connection_then_one_of_the_same_trusted_proxy_at_the_dispatcher_that_got_it() {
+    const NAME: &str = "192.168.1.7";
+    let edge = |connection| Flow { transport: Transport::Tcp, connection, ..udp("198.51.100.7:40000") };
+
+    // The dispatcher of the Path has a further connection, 9, which must not get the call while the other dispatcher has a way.
+    for (case, recorded, is_gone, name, hops, sent_over) in [
+        ("the recorded connection is open", 7, false, NAME, 1, [Some(7), None]),
+        ("it has ended", CLOSED, false, NAME, 2, [None, Some(8)]),
+        ("its dispatcher is gone", 7, true, NAME, 0, [None, Some(8)]),
+        ("it has ended, and was that of another proxy", CLOSED, false, "192.168.1.8", 1, [None, None]),
+        ("the dispatcher of another proxy is gone", 7, true, "192.168.1.8", 0, [None, None]),
+    ] {
         let [mut own, mut other] = [1, 2].map(|number| {
-            let trusted_peers = vec![edge.remote.ip().into()];
+            let trusted_peers = vec![edge(0).remote.ip().into()];
             let settings = ProxySettings { has_upstream: true, trusted_peers, ..ProxySettings::default() };
             let mut lab = Lab::new(number, settings);
             lab.proxy.set_servers(servers(PBX));
             lab
         });
-        let (register, _) = own.register(edge);
-        other.register(second);
+        let (register, _) = own.register(edge(recorded));
+        own.receive(&request("OPTIONS", "sip:lab.test", "edge@lab.test", ""), edge(9));
+        other.register(edge(8));
         other.sent.are_dispatchers_gone = is_gone;
         let route = format!("Route: {}, <sip:{name}:5060;lr>\r\n", register.text(Name::Path).unwrap());
 
         other.receive(&request("OPTIONS", CONTACT, "pbx@lab.test", &route), udp(PBX));
-
-        assert_eq!(other.sent.to_dispatchers.is_empty(), is_gone, "{is_gone} {name}");
-        assert_eq!(other.sent.to_phones.pop().map(|(flow, _)| flow), is_sent_here.then_some(second));
-    }
-}
-
-#[test]
-fn a_dispatcher_that_stops_returns_a_new_call_if_the_sender_has_a_connection_to_the_same_proxy() {
-    let edge = Flow { transport: Transport::Tcp, connection: CLOSED, ..udp("198.51.100.7:40000") };
-    let [reopened, of_other] = [8, 9].map(|connection| Flow { connection, ..edge });
-    for (method, stops, has_connection, is_returned) in [
-        ("INVITE", true, true, true),
-        ("INVITE", false, true, false),
-        ("INVITE", true, false, false),
-        ("OPTIONS", true, true, false),
-    ] {
-        let [mut own, mut other] = [1, 2].map(|number| {
-            let trusted_peers = vec![edge.remote.ip().into()];
-            let settings = ProxySettings {
-                has_upstream: true,
-                trusted_peers,
-                call_rules: false,
-                ..ProxySettings::default()
-            };
-            let mut lab = Lab::new(number, settings);
-            lab.proxy.set_servers(servers(PBX));
-            lab
-        });
-        let (register, _) = own.register(edge);
-        own.register(reopened);
-        if has_connection {
-            other.register(of_other);
+        if hops > 0 {
+            other.pass_envelope(&mut own);
         }
-        if stops {
-            own.proxy.begin_stop();
-        }
-        let route = format!("Route: {}, <sip:192.168.1.7:5060;lr>\r\n", register.text(Name::Path).unwrap());
-
-        other.receive(&request(method, CONTACT, "pbx@lab.test", &route), udp(PBX));
-        other.pass_envelope(&mut own);
-        if is_returned {
+        if hops > 1 {
             own.pass_envelope(&mut other);
         }
 
-        let flows = [own, other].map(|mut lab| lab.sent.to_phones.pop().map(|(flow, _)| flow));
-        let expected = if is_returned { [None, Some(of_other)] } else { [Some(reopened), None] };
-        assert_eq!(flows, expected, "{method} {stops} {has_connection}");
+        assert!(own.sent.to_dispatchers.is_empty() && other.sent.to_dispatchers.is_empty(), "{case}");
+        let connections = [own, other].map(|lab| lab.sent.to_phones.last().map(|(flow, _)| flow.connection));
+        assert_eq!(connections, sent_over, "{case}");
     }
 }
 
