@@ -379,15 +379,27 @@ impl Failures {
             (Some(status), _) if !status.message().is_empty() => status,
             (_, Some(status)) => status,
             (Some(_), None) => Status::unimplemented("every manager that answers runs an older release"),
-            (None, None) if managers.in_turn().is_empty() => rpc::status(Code::Unavailable, reasons::no_manager(&managers.addresses()).because("they belong to a replaced cluster. If the newer cluster was given up, restart this API server")),
+            (None, None) if managers.in_turn().is_empty() => {
+                let cause = "they belong to a replaced cluster. If the newer cluster was given up, restart this API server";
+                no_manager(managers.addresses(), cause)
+            }
             (None, None) if self.no_answer.is_empty() => {
                 Status::unavailable("the request left no time for its write; nothing was changed")
             }
-            (None, None) => {
-                rpc::status(Code::Unavailable, reasons::no_manager(&managers.addresses()).because(self.no_answer))
-            }
+            (None, None) => no_manager(managers.addresses(), &self.no_answer),
         }
     }
+}
+
+/// Returns the status of a request that no manager has answered.
+fn no_manager(mut addresses: String, cause: &str) -> Status {
+    // A status with much longer clauses would lose their codes, and the pages would then show these addresses to any visitor.
+    const MAX_ADDRESSES_BYTES: usize = 700;
+    if addresses.len() > MAX_ADDRESSES_BYTES {
+        addresses.truncate(addresses.floor_char_boundary(MAX_ADDRESSES_BYTES));
+        addresses.push('…');
+    }
+    rpc::status(Code::Unavailable, reasons::no_manager(&addresses).because(cause))
 }
 
 impl Manager {

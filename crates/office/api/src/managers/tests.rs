@@ -227,6 +227,13 @@ async fn after_an_unknown_result_a_write_fails_only_as_unknown_and_after_its_dea
     }
 }
 
+#[test]
+fn the_outage_of_very_many_managers_keeps_its_code() {
+    let status = no_manager("manager.vedette.test:7000, ".repeat(100), "connection refused");
+
+    assert!(rpc::error_and_hint(&status).0.has(ClauseCode::no_manager));
+}
+
 #[tokio::test]
 async fn a_write_that_reached_no_manager_is_certainly_not_stored() {
     let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
