@@ -9,6 +9,7 @@ use api::clients::caller::Caller;
 use api::clients::rights::Rights;
 use api::clients::throttle::RequestKind;
 use api::error::ApiError;
+use http_api::json::RefusalReason;
 use reasons::{ClauseCode, Reason};
 
 use api::managers::readers::SessionCheck;
@@ -384,7 +385,7 @@ pub fn explained(error: &ApiError) -> (String, String) {
         }
         StatusCode::GATEWAY_TIMEOUT => (t("error-timeout"), t("error-timeout-text").into()),
         StatusCode::UNAUTHORIZED => (t("error-login"), t("error-login-text").into()),
-        StatusCode::FORBIDDEN if error.has_cause(&http_api::json::RefusalReason::TenantSuspended) => {
+        StatusCode::FORBIDDEN if is_suspension(error) => {
             (t("error-outage"), sentence(&error.reason_and_remedy()))
         }
         StatusCode::FORBIDDEN => (
@@ -395,6 +396,11 @@ pub fn explained(error: &ApiError) -> (String, String) {
         _ => (t("error-other"), sentence(&error.reason_and_remedy())),
     };
     (title.into(), text)
+}
+
+/// A manager of 0.5.0 sends no clauses, but marks a suspension with its cause.
+fn is_suspension(error: &ApiError) -> bool {
+    error.reason().has(ClauseCode::suspended) || error.has_cause(&RefusalReason::TenantSuspended)
 }
 
 /// Returns a refusal or a warning as a sentence in the language of the request.

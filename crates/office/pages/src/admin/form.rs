@@ -236,7 +236,7 @@ mod tests {
     fn a_suspended_company_is_referred_to_its_provider() {
         let refusal = catalogue::BadChange::suspended("a.test");
 
-        let form = Form::refused(Fields::default(), ApiError::forbidden(&refusal.fault, &refusal.remedy));
+        let form = Form::refused(Fields::default(), ApiError::forbidden(refusal.fault, refusal.remedy));
 
         assert!(form.problem.contains("ask your provider"), "{}", form.problem);
     }

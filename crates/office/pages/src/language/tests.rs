@@ -152,7 +152,7 @@ fn the_refusals_of_the_fields_of_call_rules_keep_their_codes() {
         (r#"{"forward":{"default":{"no_answer":{"to":"1","after":"soon"}}}}"#, "soon"),
         (r#"{"ring_through":"_1[]"}"#, "[1-5]"),
         (r#"{"ring_through":"a@"}"#, "a@"),
-        (r#"{"do_not_disturb":{"hours":"1.2.2027"}}"#, "2027-02-01"),
+        (r#"{"do_not_disturb":{"hours":"1/2/2027"}}"#, "2027-02-01"),
         (r#"{"forward":{"default":{"always":"me@lab.test"}}}"#, "me@lab.test"),
     ] {
         let reason =

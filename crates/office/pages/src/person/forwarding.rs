@@ -153,7 +153,7 @@ mod tests {
     #[test]
     fn a_forbidden_target_is_found_as_it_was_typed() {
         let rules = json!({ "forward": { "away": { "busy": [{ "to": "+43 1 23456" }], "always": [{ "to": "+431234" }] } } });
-        let refusal = ApiError::bad_request(BadRules::Forbidden("+43123456".into()).to_string(), "");
+        let refusal = ApiError::bad_request(call_rules::BadRules::Forbidden("+43123456".into()).reason(), "");
 
         assert_eq!(forbidden(&rules, &refusal).unwrap().name, "away-busy");
     }
