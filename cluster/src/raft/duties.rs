@@ -19,8 +19,6 @@ const MAX_BRIDGED_WRITE: Duration = timeouts::below(
     Duration::from_secs(1),
     timeouts::FAILOVER.saturating_sub(RaftTimings::DEFAULT.takeover()),
 );
-/// A disk hangs if one write takes longer.
-const MAX_WRITE_TIME: Duration = Duration::from_secs(5);
 
 impl RaftGroup {
     /// Judges the members at one tick of this leader. Returns whether the leader sends its heartbeats and appends.
@@ -98,12 +96,6 @@ impl RaftGroup {
         self.0.network.peers.speeds.lock().table(self.node(), self.0.log.usual_sync_time(), Instant::now())
     }
 
-    /// Returns for how long the disk has hung. Such a node sends and accepts no heartbeats, whatever the other disks do: otherwise a group
-    /// that commits nothing would keep its leases, and show a leader.
-    pub(super) fn disk_hangs_for(&self) -> Option<Duration> {
-        self.0.log.disk_busy_for().filter(|time| *time > MAX_WRITE_TIME)
-    }
-
     fn follower_sample(
         &self,
         leader_id: LeaderId,
@@ -128,14 +120,13 @@ impl RaftGroup {
     }
 
     /// Returns whether the write in progress alone makes this leader much slower than the others. Heartbeats pass no disk, so they would
-    /// keep such a leader for ever.
+    /// keep such a leader for seconds, until its appends are overdue (`leadership/followers`).
     fn is_blocked_by_disk(&self, speeds: &SpeedTable, voters: &Voters) -> bool {
         let Some(busy_for) = self.0.log.disk_busy_for().filter(|time| *time > MAX_BRIDGED_WRITE) else {
             return false;
         };
         let others = speeds.commit_time_without(self.node(), voters);
-        let is_blocked =
-            busy_for > MAX_WRITE_TIME || others.is_some_and(|others| is_much_slower(busy_for, others));
+        let is_blocked = others.is_some_and(|others| is_much_slower(busy_for, others));
         if is_blocked {
             debug!(group = %self.id(), ?busy_for, "No heartbeat: a write blocks the disk");
         }

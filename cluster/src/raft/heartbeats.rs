@@ -133,7 +133,7 @@ impl HeartbeatBatch {
 }
 
 impl RaftGroup {
-    /// Handles a heartbeat of the node `leader`. Returns `None` if this group does not follow that node in that term, or its disk hangs.
+    /// Handles a heartbeat of the node `leader`. Returns `None` if this group does not follow that node in that term.
     pub fn accept_heartbeat(
         &self,
         leader: NodeId,
@@ -145,9 +145,6 @@ impl RaftGroup {
             our_clock: heartbeat.your_clock_ms,
             log_end: heartbeat.log_end,
         };
-        if self.disk_hangs_for().is_some() {
-            return None;
-        }
         if !self.has_stored_leader(report.leader_id) || !self.leader_state().admit_heartbeat(report) {
             return None;
         }

@@ -10,6 +10,9 @@ use super::group::RaftGroup;
 use crate::config::FAR_WAIT;
 use crate::planted::Planted;
 
+/// A disk hangs if one write takes longer.
+const MAX_WRITE_TIME: Duration = Duration::from_secs(5);
+
 /// What one node knows about the replicas of a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupReplication {
@@ -37,8 +40,8 @@ impl RaftGroup {
         let voters: BTreeSet<_> = members.voters.into_iter().flatten().collect();
         let is_led = self.is_led() || Planted::ReplicasNeverLag.is_on();
         let leaseless_for = (!is_led).then(|| self.0.led_at.lock().elapsed());
-        // The only voter keeps its lease while its disk hangs, but commits nothing.
-        let hangs_for = self.disk_hangs_for();
+        // A node whose disk hangs keeps its lease if it is the only voter, or the group is idle. The status would then show no fault.
+        let hangs_for = self.0.log.disk_busy_for().filter(|time| *time > MAX_WRITE_TIME);
         let leaderless_for = leaseless_for.max(hangs_for);
         let mut replicas = Vec::new();
         if self.leader_state().role().is_leading() && leaderless_for.is_none() {

@@ -80,7 +80,7 @@ const LOST_FOUNDERS: Range<u64> = 4_900..5_000;
 const RETURNS: Range<u64> = 5_000..6_000;
 /// These have three founders, all kinds of faults, and many swaps, of which some are deferred.
 const BUSY: Range<u64> = 7_000..8_000;
-/// These stall disks and depose a leader while heartbeats flow.
+/// These stall disks and depose a leader while heartbeats flow. In the odd seeds, disks are slow or hang for long.
 const HEARTBEATS: Range<u64> = 8_000..9_000;
 /// These, the second half of those, play one [`HalfAlive`] fault each, and then a second host fails.
 const HALF_ALIVE: Range<u64> = 8_500..9_000;
@@ -169,6 +169,13 @@ fn a_host_that_returns_in_another_state_does_no_harm_when_a_second_host_fails() 
 #[test]
 fn heartbeats_keep_a_leader_through_a_stall_but_not_without_a_disk_or_after_its_term() {
     let (result, report) = play(HEARTBEATS.start, None);
+
+    assert!(result.starts_with("ok"), "{report}");
+}
+
+#[test]
+fn a_faulty_disk_gets_no_duty_back_and_keeps_none_after_the_next_change() {
+    let (result, report) = play(HEARTBEATS.start + 1, None);
 
     assert!(result.starts_with("ok"), "{report}");
 }

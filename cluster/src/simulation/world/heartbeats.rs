@@ -1,4 +1,6 @@
-//! The runs in which heartbeats must keep a leader, and must not.
+//! The runs in which heartbeats must keep a leader, and must not. Those with an odd seed have a faulty disk in a group with few changes.
+
+use placement::{MemberLease, Urgency};
 
 use super::World;
 use crate::Group;
@@ -12,6 +14,17 @@ const REPLACED_WITHIN: u64 = 2_000;
 const TAKEOVER: u64 = 1_400;
 /// Long enough for the transfers to the preferred leaders.
 const SETTLE: u64 = 4_000;
+/// The time of a sync for which a leader resigns, and the time until it does.
+const SLOW_SYNC: u64 = 500;
+const RESIGNED_WITHIN: u64 = 15_000;
+/// Longer than a former leader needs to be trusted again, and to get its group back.
+const IDLE: u64 = 25_000;
+/// Longer than a transfer between healthy hosts.
+const TRANSFER: u64 = 300;
+/// Longer than heartbeats outlast an unanswered append, and than the last lease.
+const HANG: u64 = 8_000;
+/// The time from a change that a follower cannot store to the takeover from that follower.
+const TAKEN_OVER_WITHIN: u64 = 2_500;
 
 impl World {
     pub fn run_heartbeats(seed: u64) -> Result<String, String> {
@@ -22,7 +35,12 @@ impl World {
     fn play_heartbeats(&mut self) -> Result<String, String> {
         self.until_all_serve()?;
         self.begin_faults();
-        for fault in [World::stall_all_disks, World::stop_leaders_disk, World::depose_paused_leader] {
+        let faults = if self.seed.is_multiple_of(2) {
+            [World::stall_all_disks, World::stop_leaders_disk, World::depose_paused_leader]
+        } else {
+            [World::throttle_leaders_disk, World::stop_followers_disk, World::stop_disks_of_majority]
+        };
+        for fault in faults {
             let settled = self.now + SETTLE + self.random.below(STALL);
             self.run_until(settled, World::step)?;
             let (leader, term) = self.newest_leader()?;
@@ -76,6 +94,72 @@ impl World {
         let (successor, _) = self.newest_leader()?;
         self.network.cut((successor, leader), resumes + TAKEOVER);
         self.run_until(resumes + TAKEOVER, World::step)
+    }
+
+    /// Without changes the former leader keeps up, so no hold-down prevents the transfer back to it.
+    fn throttle_leaders_disk(&mut self, leader: usize, term: u64) -> Result<(), String> {
+        self.hosts[leader].throttle_disk(SLOW_SYNC);
+        let deadline = self.now + RESIGNED_WITHIN;
+        while !self.newest_leader().is_ok_and(|(host, new_term)| host != leader && new_term > term) {
+            if self.now >= deadline {
+                return Err("a slow host keeps leading".to_owned());
+            }
+            self.step_with_clients()?;
+        }
+        let end = self.now + IDLE;
+        let mut led_at = self.now;
+        while self.now < end {
+            self.step()?;
+            if self.newest_leader().is_ok_and(|(host, _)| host != leader) {
+                led_at = self.now;
+            } else if self.now - led_at > TRANSFER {
+                return Err("a group was transferred to its slow former leader".to_owned());
+            }
+        }
+        self.hosts[leader].throttle_disk(0);
+        Ok(())
+    }
+
+    /// With two groups, the disk has hung for long when the first group has its first change.
+    fn stop_followers_disk(&mut self, leader: usize, _term: u64) -> Result<(), String> {
+        let follower = usize::from(leader == 0);
+        let changes_at = self.now + HANG;
+        let end = changes_at + TAKEN_OVER_WITHIN;
+        self.hosts[follower].stall_disk(end);
+        let replica = self.hosts[leader].serving(self.now).and_then(|node| node.replicas.last().cloned());
+        let replica = replica.ok_or("the leader has ended")?;
+        self.hosts[leader].enter(|| replica.swap(Urgency::Immediate));
+        self.run_until(changes_at, World::step)?;
+
+        let (leader, _) = self.newest_leader()?;
+        let group = self.first_group_at(leader).ok_or("the leader has ended")?;
+        let node = self.first_group_at(follower).ok_or("the follower has ended")?.node();
+        self.swap_at(leader);
+        self.run_until(end, World::step)?;
+        let leading = self.hosts[leader].enter(|| group.leading()).flatten();
+        if !leading.is_some_and(|leading| leading.leases.contains(&(node, MemberLease::Ended))) {
+            return Err("a follower without a disk keeps what it owns".to_owned());
+        }
+        Ok(())
+    }
+
+    /// The followers still accept heartbeats. If the leader kept its lease, it would accept requests that it cannot commit.
+    fn stop_disks_of_majority(&mut self, leader: usize, _term: u64) -> Result<(), String> {
+        let end = self.now + HANG;
+        for follower in (0..self.hosts.len()).filter(|host| *host != leader) {
+            self.hosts[follower].stall_disk(end);
+        }
+        self.swap_at(leader);
+        self.run_until(end, World::step)?;
+        if (0..self.hosts.len()).any(|host| self.has_lease(host)) {
+            return Err("a group whose majority has no disks keeps a lease".to_owned());
+        }
+        Ok(())
+    }
+
+    fn has_lease(&mut self, host: usize) -> bool {
+        let group = self.first_group_at(host);
+        group.is_some_and(|group| self.hosts[host].enter(|| group.lease_until(u64::MAX)).flatten().is_some())
     }
 
     /// Returns the host that leads the first group in the highest term, and that term.
