@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use dispatcher::ManagerAddress;
 use sip::{Method, Name, ResponseWriter};
+use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -76,6 +77,23 @@ async fn a_manager_that_moved_gets_its_requests_at_the_new_address() {
     let notify = phone.receive().await;
     phone.write(ok(&notify)).await;
     assert_eq!(there.receive().await.method(), Method::Notify, "its new address is known");
+}
+
+#[tokio::test]
+async fn a_connection_whose_pings_get_no_answer_is_replaced() {
+    let lost_host = TcpListener::bind(loopback()).await.unwrap();
+    let sip = lost_host.local_addr().unwrap();
+    let list = watch::Sender::new(vec![ManagerAddress { name: "m".to_owned(), sip }]);
+    let mut config = following(list.subscribe());
+    config.timings.link_timeout = config.timings.ping * 2;
+    let mut server = Running::start(config).await;
+    let mut dead_connection = Stream::new(soon(lost_host.accept()).await.unwrap().0);
+    dead_connection.receive().await;
+
+    drop(lost_host);
+    let _returned = FakeManager::start_at(sip).await;
+
+    server.live().await;
 }
 
 #[tokio::test]

@@ -2,6 +2,7 @@ use super::*;
 use crate::notifier::flows::tests::DESK;
 
 const ID: SubscriptionId = SubscriptionId(7);
+const OTHER_KEY: SubscriptionId = SubscriptionId(8);
 
 fn start(deliveries: &mut Deliveries, position: u64) -> Option<NextNotify> {
     assert!(deliveries.admits(ID, || DESK, true));
@@ -65,6 +66,33 @@ fn after_a_failure_the_subscription_is_dirty_until_its_retry() {
     assert!(deliveries.dirty().contains(&ID));
     assert_eq!(retried(&mut deliveries, 999), None);
     assert_eq!(retried(&mut deliveries, 1_000), Some(ID));
+}
+
+#[test]
+fn a_phone_that_is_off_gets_one_retry_for_all_its_keys() {
+    let mut deliveries = notified();
+    deliveries.own(OTHER_KEY, 1, Position(0));
+    deliveries.admits(OTHER_KEY, || DESK, true);
+    deliveries.start(OTHER_KEY, Position(5), 0, false, &"z9hG4bK2".into());
+
+    deliveries.failed(ID, Position(5), None, Instant(0));
+    deliveries.failed(OTHER_KEY, Position(5), None, Instant(0));
+
+    assert_eq!(retried(&mut deliveries, 1_000), Some(ID));
+    assert_eq!(deliveries.next_in_queue(), None);
+}
+
+#[test]
+fn after_a_refusal_for_a_busy_connection_its_notifies_wait_for_their_round() {
+    let mut deliveries = notified();
+    deliveries.own(OTHER_KEY, 1, Position(0));
+
+    deliveries.slow_down(ID, Instant(0));
+
+    assert!(!deliveries.admits(OTHER_KEY, || DESK, true));
+    assert_eq!(retried(&mut deliveries, 49), None);
+    assert_eq!(retried(&mut deliveries, 50), Some(ID));
+    assert_eq!(deliveries.next_in_queue(), None);
 }
 
 #[test]
