@@ -178,7 +178,7 @@ pub struct ProgramCredentials {
 }
 
 /// What the first door fixes for a write; retries at other managers keep it. Every request that proposes a change has one.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Write {
     pub idempotency_key: Option<IdempotencyKey>,
     /// In the log time of the group.
@@ -194,13 +194,7 @@ pub struct Write {
 impl Write {
     /// Returns a write for which no client waits. The agent chooses its idempotency key and its deadline.
     pub fn internal() -> Write {
-        Write {
-            idempotency_key: None,
-            deadline: None,
-            actor: None,
-            admitted_at: None,
-            condition: Precondition::default(),
-        }
+        Write::default()
     }
 
     /// Returns the write for a further command of the same request. With the same key the log would take that command for a repeat.
@@ -300,7 +294,7 @@ pub struct BoardAdmission {
 }
 
 /// What a board shows of a person.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Glance {
     pub granted: WatcherStatus,
     /// `None` unless the watch is active.
@@ -321,18 +315,7 @@ pub struct Glance {
 
 impl Glance {
     pub fn without_status(granted: WatcherStatus) -> Glance {
-        Glance {
-            granted,
-            status: None,
-            notes: Vec::new(),
-            since: None,
-            until: None,
-            calls: Vec::new(),
-            is_forwarded: false,
-            is_forwarded_at_pbx: false,
-            agent: None,
-            has_phone: false,
-        }
+        Glance { granted, ..Glance::default() }
     }
 }
 

@@ -21,7 +21,7 @@ use crate::subscription_log::TARGET;
 use crate::values::{LeaderView, Now};
 
 /// When each task is due next. A command is proposed again only after the previous one ended.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Maintenance {
     next_delivered: Instant,
     boot_failed: bool,
@@ -62,16 +62,7 @@ const CUT_OFF: Duration = timeouts::FAILOVER;
 
 impl Maintenance {
     pub fn new(now: Instant) -> Maintenance {
-        Maintenance {
-            next_delivered: now + DELIVERED_EVERY,
-            boot_failed: false,
-            expiring: false,
-            expire_from: now,
-            delivering: false,
-            taking_over: BTreeMap::new(),
-            recent: RecentChanges::default(),
-            leaseless_since: None,
-        }
+        Maintenance { next_delivered: now + DELIVERED_EVERY, expire_from: now, ..Maintenance::default() }
     }
 
     /// Delays expiry after a long gap between two log entries during the start: all managers may have been down, so phones

@@ -21,7 +21,7 @@ use super::{Authorisation, AuthorisationRequest, Invalidated};
 use crate::mutants::{Mutant, broken};
 
 /// The evidence of one agent. Pass it each report of billing, and the beginning and the result of each list, in their order.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Coverage {
     /// The number of reports so far.
     count: u64,
@@ -94,7 +94,7 @@ pub(crate) struct LentMark {
     pub received_at: Instant,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Report {
     count: u64,
     at: Instant,
@@ -108,17 +108,7 @@ impl Coverage {
 
     pub fn new(now: Instant) -> Coverage {
         let start = Report { count: 0, at: now };
-        Coverage {
-            count: 0,
-            named: BTreeMap::new(),
-            forgotten: start,
-            all: start,
-            reading: None,
-            list: None,
-            list_ended_at: now,
-            proven_list: None,
-            past_periods: Vec::new(),
-        }
+        Coverage { forgotten: start, all: start, list_ended_at: now, ..Coverage::default() }
     }
 
     pub fn report(&mut self, invalidated: &Invalidated, now: Instant) {

@@ -17,7 +17,7 @@ use crate::exchange::{FeedUpdate, ListDocuments};
 use crate::shard::{Subscription, SubscriptionId};
 
 /// The feeds of the other groups.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Groups {
     /// The groups whose feed was never complete.
     starting: BTreeSet<GroupId>,

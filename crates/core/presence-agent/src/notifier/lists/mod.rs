@@ -37,7 +37,7 @@ use crate::requests::responses::Refusal;
 use crate::shard::{Subscription, SubscriptionId};
 
 /// The lists that this node notifies, and what it knows of all lists of all groups.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Lists {
     lists: BTreeMap<SubscriptionId, List>,
     /// The watches by their entries and main addresses, and with [`SOURCE`] the stored lists from which a list was made.
@@ -123,19 +123,7 @@ pub(super) enum Readiness {
 
 impl Lists {
     pub fn new(env: &Environment) -> Lists {
-        Lists {
-            lists: BTreeMap::new(),
-            index: BTreeSet::new(),
-            stored: StoredLists::default(),
-            watchers: ListWatchers::default(),
-            groups: Groups::new(env),
-            questions: Questions::default(),
-            turns: Turns::default(),
-            timers: BTreeSet::new(),
-            woken: BTreeSet::new(),
-            outdated: BTreeSet::new(),
-            generations: 0,
-        }
+        Lists { groups: Groups::new(env), ..Lists::default() }
     }
 
     /// Returns whether this is the address of a list: a list for everybody, a list that the watcher made for itself, or that of a
