@@ -110,6 +110,8 @@ struct Failures {
     retry_at: Option<Instant>,
     /// The watcher asked for a delay: changes wait for the retry too.
     holds_changes: bool,
+    /// The phone has accepted the NOTIFY of another subscription since the last failure, which has caused a retry at once.
+    follows_accepted: bool,
     /// When a proxy first reported the dialog as unreachable.
     unreachable_since: Option<Instant>,
 }
@@ -502,9 +504,14 @@ impl Deliveries {
     }
 
     /// Does the same for the flow of an answered NOTIFY.
-    pub fn open_answered(&mut self, flow: FlowId) -> Vec<SubscriptionId> {
+    pub fn open_answered(&mut self, flow: FlowId, is_accepted: bool) -> Vec<SubscriptionId> {
         let Repeats { slow, failed } = self.closed.open_answered(flow);
-        failed.into_iter().for_each(|id| self.retry(id));
+        for id in failed {
+            if let Some(failures) = self.owned.get_mut(&id).and_then(|delivery| delivery.failures.as_mut()) {
+                failures.follows_accepted = is_accepted;
+            }
+            self.retry(id);
+        }
         slow
     }
 
@@ -568,6 +575,12 @@ impl Deliveries {
         self.owned.get(&id).is_some_and(|delivery| delivery.failures.is_some())
     }
 
+    /// Returns whether the NOTIFY in flight was sent because its phone had accepted another NOTIFY.
+    pub fn follows_accepted(&self, id: SubscriptionId) -> bool {
+        let failures = self.owned.get(&id).and_then(|delivery| delivery.failures.as_ref());
+        failures.is_some_and(|failures| failures.follows_accepted)
+    }
+
     /// Returns whether the NOTIFY in flight has this branch.
     pub fn is_in_flight(&self, id: SubscriptionId, branch: &str) -> bool {
         let in_flight = self.owned.get(&id).and_then(|delivery| delivery.in_flight.as_ref());
@@ -583,6 +596,7 @@ impl Deliveries {
         delivery.accepted_since = 0;
         let failures = delivery.failures.get_or_insert_default();
         failures.count += 1;
+        failures.follows_accepted = false;
         failures.holds_changes = pause.is_some();
         if let (None, Some(flow)) = (pause, delivery.flow) {
             self.closed.add_failed(flow, id, now);

@@ -626,7 +626,10 @@ impl Notifier {
         else {
             return;
         };
-        let disposition = weighed_by_way(cx, &subscription.dialog, disposition);
+        let is_refusal =
+            matches!(disposition, Disposition::Unknown | Disposition::Unsupported | Disposition::Unreachable);
+        let may_be_of_proxy = is_refusal && self.has_unproven_way(cx, id, &subscription.dialog);
+        let disposition = if may_be_of_proxy { Disposition::Failed } else { disposition };
         let has_ended = subscription.ended.is_some();
         let now = cx.now.monotonic;
         // The phone is there, so the other NOTIFYs of its flow need not wait. A refusal opens no flow: two subscriptions that are
@@ -636,7 +639,7 @@ impl Notifier {
         self.note_size_result(cx, id, status);
         if let Some(flow) = opened {
             self.deliveries.closed.remove(flow, id);
-            self.open_flow(flow);
+            self.open_flow(flow, disposition == Disposition::Delivered);
         }
         let ends = match disposition {
             Disposition::Delivered => {
@@ -674,6 +677,15 @@ impl Notifier {
         if ends {
             self.propose_end(cx, id, epoch, "its NOTIFYs fail");
         }
+    }
+
+    /// Returns whether the NOTIFY in flight may have missed its phone: the proxy has not chosen its way, and the phone has not just accepted
+    /// a NOTIFY. A refusal may then be that of a proxy which does not know the dispatcher, and ending the subscription would freeze a lamp.
+    fn has_unproven_way(&self, cx: &Context<'_>, id: SubscriptionId, dialog: &Dialog) -> bool {
+        let Some(((flow, route), hop)) = proxy_route(dialog).zip(NextHop::of(dialog)) else { return false };
+        cx.env.ways.is_uninvited(hop.address, &flow, route)
+            && !self.deliveries.follows_accepted(id)
+            && !broken(Mutant::RefusalOnAnyWay)
     }
 
     /// Returns whether a 481 must be repeated before it ends the subscription. The first NOTIFY may have overtaken the 200, so the phone does not know the
@@ -736,23 +748,6 @@ fn dispatcher_of(cx: &Context<'_>, id: SubscriptionId, stored: Option<NextHop>) 
     }
     let dialog = &cx.shard.subscription(id)?.dialog;
     Some(cx.env.ways.dispatcher_of(stored.or_else(|| NextHop::of(dialog))?, dialog))
-}
-
-/// Weakens a refusal that has come on a way that the dialog's proxy has not chosen. It may not be that of the phone, which would keep a
-/// frozen lamp if its subscription ended.
-fn weighed_by_way(cx: &Context<'_>, dialog: &Dialog, disposition: Disposition) -> Disposition {
-    if matches!(disposition, Disposition::Delivered | Disposition::Failed) || broken(Mutant::RefusalOnAnyWay)
-    {
-        return disposition;
-    }
-    let Some(((flow, route), hop)) = proxy_route(dialog).zip(NextHop::of(dialog)) else { return disposition };
-    match (cx.env.ways.uninvited_sender(hop.address, &flow, route), disposition) {
-        // The proxy may not know that dispatcher, and refuse it for as long as the recorded one is away.
-        (Some(sender), _) if sender != hop.address => Disposition::Failed,
-        // Leave the proxy the time to connect again.
-        (Some(_), Disposition::Unknown | Disposition::Unsupported) => Disposition::Unreachable,
-        _ => disposition,
-    }
 }
 
 fn is_of_peer(cx: &Context<'_>, dialog: &Dialog) -> bool {

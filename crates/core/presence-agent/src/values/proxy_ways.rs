@@ -129,16 +129,10 @@ impl ProxyWays {
         of_same_proxy().or_else(|| self.without_connection(recorded, flow))
     }
 
-    /// Returns the dispatcher that sends a NOTIFY, if it does so on a way that the proxy has not chosen. A refusal may then come from
-    /// another proxy, or from a proxy that does not know this dispatcher.
-    pub(crate) fn uninvited_sender(
-        &self,
-        recorded: SocketAddr,
-        flow: &FlowToken,
-        route: &str,
-    ) -> Option<SocketAddr> {
-        let way = self.choose(recorded, flow, route)?;
-        way.connection.is_none().then_some(way.dispatcher)
+    /// Returns whether a NOTIFY takes a way that the proxy has not chosen. A refusal may then come from another proxy, or from a proxy
+    /// that does not know the dispatcher.
+    pub(crate) fn is_uninvited(&self, recorded: SocketAddr, flow: &FlowToken, route: &str) -> bool {
+        self.choose(recorded, flow, route).is_some_and(|way| way.connection.is_none())
     }
 
     /// Returns whether the connection of an earlier way is still open, so that a request under way needs no copy.
@@ -274,14 +268,14 @@ mod tests {
 
     #[test]
     fn a_refusal_is_in_doubt_unless_it_comes_over_a_connection_of_the_proxy() {
-        for (number, name, sender) in
-            [(RECORDED, "other.test", None), (9, "edge.test", None), (9, "other.test", Some(dispatcher(1)))]
+        for (number, name, is_uninvited) in
+            [(RECORDED, "other.test", false), (9, "edge.test", false), (9, "other.test", true)]
         {
             let ways = reported(&trusting(&[(number, EDGE, name)]), &trusting(&[]));
 
             let flow = flow(Transport::Tcp, EDGE);
 
-            assert_eq!(ways.uninvited_sender(dispatcher(1), &flow, ROUTE), sender, "{number} {name}");
+            assert_eq!(ways.is_uninvited(dispatcher(1), &flow, ROUTE), is_uninvited, "{number} {name}");
         }
     }
 
@@ -291,9 +285,7 @@ mod tests {
         ping(&mut ways, 2, &trusting(&[]), 0);
 
         for transport in [Transport::Udp, Transport::Tcp] {
-            let sender = ways.uninvited_sender(dispatcher(1), &flow(transport, EDGE), ROUTE);
-
-            assert_eq!(sender, Some(dispatcher(2)), "{transport}");
+            assert!(ways.is_uninvited(dispatcher(1), &flow(transport, EDGE), ROUTE), "{transport}");
         }
     }
 

@@ -8,6 +8,7 @@ mod maintenance;
 mod marks;
 mod outage;
 mod reads;
+mod refusals;
 mod requests;
 mod subscription_log;
 mod timers;
