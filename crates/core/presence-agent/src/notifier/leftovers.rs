@@ -53,9 +53,8 @@ impl Notifier {
         };
         let ended: Vec<_> = self.leftovers.0.iter().copied().filter(is_leftover).collect();
         for id in ended {
-            let Some(subscription) = cx.shard.subscription(id) else { continue };
             let cause = "the phone does not answer, and has subscribed to the same key again";
-            self.propose_subscription_state(cx, id, subscription.epoch, WatcherStatus::Deactivated, cause);
+            self.propose_subscription_state(cx, id, WatcherStatus::Deactivated, cause);
         }
     }
 }

@@ -161,19 +161,14 @@ impl Notifier {
         // A phone subscribes again after "deactivated", and never after "rejected" (RFC 6665 section 4.1.3).
         if self.rechecks.to_deactivate.contains(&id) {
             let cause = "the password has changed, or the tenant was suspended";
-            return self.propose_subscription_state(cx, id, epoch, WatcherStatus::Deactivated, cause);
+            return self.propose_subscription_state(cx, id, WatcherStatus::Deactivated, cause);
         }
         if subscription.owner != cx.config.node {
             return;
         }
         if !cx.gate.may_reach(dialog.watcher(), subscription.presentity().domain()) {
-            return self.propose_subscription_state(
-                cx,
-                id,
-                epoch,
-                WatcherStatus::Rejected,
-                "the tenants have changed",
-            );
+            let cause = "the tenants have changed";
+            return self.propose_subscription_state(cx, id, WatcherStatus::Rejected, cause);
         }
         let watcher = dialog.watcher();
         let realm = subscription.presentity();
@@ -222,13 +217,7 @@ impl Notifier {
             _ => cx.gate.subscription_state(watcher, presentity, subscription.dialog.package(), billing),
         };
         if subscription.state() != state {
-            return self.propose_subscription_state(
-                cx,
-                id,
-                epoch,
-                state,
-                "billing and the rules decided again",
-            );
+            return self.propose_subscription_state(cx, id, state, "billing and the rules decided again");
         }
         self.lists.authorise_all(cx, id);
     }
@@ -236,21 +225,13 @@ impl Notifier {
     /// Ends a subscription if `main`, the present owner of its address, is not its presentity. The watcher then subscribes again
     /// (RFC 6665 section 4.1.3). Returns whether the owner differs.
     pub fn end_if_moved(&mut self, cx: &mut Context<'_>, id: SubscriptionId, main: &PresentityKey) -> bool {
-        let moved = cx
-            .shard
-            .subscription(id)
-            .filter(|subscription| subscription.dialog.presentity() != main.as_str());
-        let Some(subscription) = moved else {
-            return false;
-        };
-        self.propose_subscription_state(
-            cx,
-            id,
-            subscription.epoch,
-            WatcherStatus::Deactivated,
-            "the address belongs to another user",
-        );
-        true
+        let has_moved =
+            cx.shard.subscription(id).is_some_and(|stored| stored.dialog.presentity() != main.as_str());
+        if has_moved {
+            let cause = "the address belongs to another user";
+            self.propose_subscription_state(cx, id, WatcherStatus::Deactivated, cause);
+        }
+        has_moved
     }
 
     /// Handles a committed change of the subscription's state. Billing may have reported another change since, so a
@@ -272,20 +253,20 @@ impl Notifier {
         self.schedule_recheck(cx, id);
     }
 
+    /// Proposes a state for the present epoch of a stored subscription.
     pub fn propose_subscription_state(
         &mut self,
         cx: &mut Context<'_>,
         id: SubscriptionId,
-        epoch: u32,
         state: WatcherStatus,
         cause: &str,
     ) {
+        let Some(subscription) = cx.shard.subscription(id) else { return };
         // The gate rejects the watchers of a suspended tenant, who must return when the tenant is resumed.
-        let returns = state == WatcherStatus::Rejected
-            && cx.shard.subscription(id).is_some_and(|subscription| is_suspended(cx, &subscription.dialog));
+        let returns = state == WatcherStatus::Rejected && is_suspended(cx, &subscription.dialog);
         let state = if returns { WatcherStatus::Deactivated } else { state };
-        log_subscription!(cx.shard.subscription(id), ?state, cause, "Changing the subscription");
-        let command = v1::SetSubscriptionState { id: id.0, epoch, state: state.into() };
+        log_subscription!(Some(subscription), ?state, cause, "Changing the subscription");
+        let command = v1::SetSubscriptionState { id: id.0, epoch: subscription.epoch, state: state.into() };
         cx.outbox.propose(Waiting::SetSubscriptionState(id), Kind::SetSubscriptionState(command));
     }
 }

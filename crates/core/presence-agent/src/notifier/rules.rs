@@ -74,20 +74,12 @@ impl Notifier {
         let watcher = dialog.watcher();
         let presentity = dialog.presentity();
         match cx.gate.subscription_state(watcher, presentity, dialog.package(), subscription.state()) {
-            WatcherStatus::Rejected => self.propose_subscription_state(
-                cx,
-                id,
-                subscription.epoch,
-                WatcherStatus::Rejected,
-                "the rules have changed",
-            ),
-            WatcherStatus::Pending if !is_pending => self.propose_subscription_state(
-                cx,
-                id,
-                subscription.epoch,
-                WatcherStatus::Pending,
-                "the rules have changed",
-            ),
+            WatcherStatus::Rejected => {
+                self.propose_subscription_state(cx, id, WatcherStatus::Rejected, "the rules have changed")
+            }
+            WatcherStatus::Pending if !is_pending => {
+                self.propose_subscription_state(cx, id, WatcherStatus::Pending, "the rules have changed")
+            }
             _ if have_changed => {
                 // Billing may have left the decision to the presentity, which then was made by a rule.
                 if is_pending || !cx.gate.has_own_rule_for(watcher, presentity) {

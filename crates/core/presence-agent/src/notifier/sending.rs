@@ -363,7 +363,6 @@ impl Notifier {
             WatchState::Terminated(_) if subscription.ended.is_none() => self.propose_subscription_state(
                 cx,
                 id,
-                subscription.epoch,
                 WatcherStatus::Rejected,
                 "the peer refuses the watcher",
             ),

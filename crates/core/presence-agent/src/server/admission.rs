@@ -203,16 +203,10 @@ impl Server<'_> {
     fn reject_dialog(&mut self, cx: &mut Context<'_>, intent: &Intent, account: &str) {
         let Intent::Subscribe(subscribe) = intent else { return };
         let subscription = cx.shard.subscription_of(&subscribe.local_tag);
-        let subscription = subscription
-            .filter(|subscription| subscription.ended.is_none() && subscription.dialog.watcher() == account);
-        if let Some((id, subscription)) = SubscriptionId::of(&subscribe.local_tag).zip(subscription) {
-            self.notifier.propose_subscription_state(
-                cx,
-                id,
-                subscription.epoch,
-                WatcherStatus::Rejected,
-                "a refresh was denied",
-            );
+        let is_own =
+            subscription.is_some_and(|stored| stored.is_live() && stored.dialog.watcher() == account);
+        if is_own && let Some(id) = SubscriptionId::of(&subscribe.local_tag) {
+            self.notifier.propose_subscription_state(cx, id, WatcherStatus::Rejected, "a refresh was denied");
         }
     }
 

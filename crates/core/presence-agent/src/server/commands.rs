@@ -270,17 +270,9 @@ impl Server<'_> {
         let is_missed = self.notifier.lists().is_list(cx.env, subscribe.presentity.as_str(), sender)
             && presentity(client.request.request_uri(), cx.env)
                 .is_ok_and(|named| named == subscribe.presentity);
-        if is_missed
-            && let Some(subscription) = cx.shard.subscription(id).filter(|stored| !stored.dialog.is_list())
-        {
+        if is_missed && cx.shard.subscription(id).is_some_and(|stored| !stored.dialog.is_list()) {
             let cause = "the address has become a list";
-            self.notifier.propose_subscription_state(
-                cx,
-                id,
-                subscription.epoch,
-                WatcherStatus::Deactivated,
-                cause,
-            );
+            self.notifier.propose_subscription_state(cx, id, WatcherStatus::Deactivated, cause);
         }
     }
 }
