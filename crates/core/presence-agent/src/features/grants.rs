@@ -111,7 +111,7 @@ impl Grants {
 
     /// Handles billing's answer to the recheck of a subscription.
     pub fn handle_recheck(&mut self, cx: &Context<'_>, id: SubscriptionId, answer: &Authorisation) {
-        let Some(subscription) = cx.shard.subscription(id).filter(|stored| stored.is_live()) else { return };
+        let Some(subscription) = cx.shard.live_subscription(id) else { return };
         let watcher = subscription.dialog.watcher();
         if answer.decision == BillingDecision::Unavailable {
             // A SUBSCRIBE with an answer from before the report may have been committed after the revocation.

@@ -259,9 +259,8 @@ impl Mailboxes {
         message: &v1::KeptMessage,
         kept: Option<Position>,
     ) {
-        let bindings = cx.shard.presentity(user).into_iter().flat_map(|state| state.bindings.iter());
         let now = cx.now;
-        for binding in bindings.filter(|binding| now.log < binding.expires_at) {
+        for binding in cx.shard.bindings(user.as_str()).filter(|binding| now.log < binding.expires_at) {
             let Some(PhoneRoute { next_hop, route, is_reliable }) = PhoneRoute::of(binding, cx) else {
                 continue;
             };

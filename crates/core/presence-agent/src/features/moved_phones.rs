@@ -115,7 +115,7 @@ impl MovedPhones {
             return None;
         }
         let dialog = &shard.subscription(id)?.dialog;
-        let flow = dialog.route_set().next().and_then(route_flow);
+        let flow = dialog.flow();
         self.recent.peek(dialog.watcher())?.iter().find(|moved| leaves(moved, flow)).cloned()
     }
 

@@ -210,5 +210,5 @@ fn has_subscribed(user: &PresentityKey, binding: &Binding, cx: &Context<'_>) -> 
     let subscriptions = cx.shard.subscriptions_of(user.as_str()).filter_map(|id| cx.shard.subscription(id));
     let mut of_mailboxes =
         subscriptions.filter(|one| one.ended.is_none() && one.dialog.event() == package::MAILBOX);
-    of_mailboxes.any(|one| one.dialog.route_set().next().and_then(route_flow) == route_flow(&binding.route))
+    of_mailboxes.any(|one| one.dialog.flow() == route_flow(&binding.route))
 }

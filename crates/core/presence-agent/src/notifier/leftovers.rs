@@ -44,9 +44,7 @@ impl Notifier {
     /// Ends the subscriptions whose check has failed. A check lasts until that is in the log, because the command is void if the phone's
     /// REGISTER has moved the subscription meanwhile.
     pub(super) fn end_leftovers(&mut self, cx: &mut Context<'_>) {
-        self.leftovers
-            .0
-            .retain(|id| cx.shard.subscription(*id).is_some_and(|subscription| subscription.is_live()));
+        self.leftovers.0.retain(|id| cx.shard.live_subscription(*id).is_some());
         let is_leftover = |id: &SubscriptionId| {
             self.age_of_notify(cx, *id).is_some_and(|waited| waited >= CHECK)
                 || self.deliveries.has_failed(*id)

@@ -68,7 +68,7 @@ impl OldFlows {
 
     /// Forgets the move of a subscription that has left the old flow.
     pub fn follow(&mut self, id: SubscriptionId, dialog: &Dialog) {
-        if self.moves.get(&id).is_some_and(|possible| flow_of(dialog) != Some(possible.from)) {
+        if self.moves.get(&id).is_some_and(|possible| dialog.flow() != Some(possible.from)) {
             self.remove(id);
         }
     }
@@ -98,7 +98,7 @@ impl Notifier {
             let owned = cx.shard.subscription(id).filter(|subscription| subscription.owner == cx.config.node);
             // The route behind a proxy would be unknown on the new flow.
             let direct = owned.filter(|subscription| !subscription.dialog.has_proxies());
-            let Some(from) = direct.and_then(|subscription| flow_of(&subscription.dialog)) else { continue };
+            let Some(from) = direct.and_then(|subscription| subscription.dialog.flow()) else { continue };
             if from == present {
                 self.old_flows.remove(id);
                 continue;
@@ -123,7 +123,7 @@ impl Notifier {
         let shard = cx.shard;
         let mut due = BTreeMap::<_, Vec<_>>::new();
         for (id, check) in self.old_flows.checks.clone() {
-            let live = shard.subscription(id).filter(|subscription| subscription.is_live());
+            let live = shard.live_subscription(id);
             let Some(dialog) = live.map(|subscription| &subscription.dialog) else {
                 self.old_flows.remove(id);
                 continue;
@@ -178,8 +178,4 @@ impl Notifier {
             self.deliveries.repeat(id, due);
         }
     }
-}
-
-fn flow_of(dialog: &Dialog) -> Option<FlowToken> {
-    dialog.route_set().next().and_then(route_flow)
 }

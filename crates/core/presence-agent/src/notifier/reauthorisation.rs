@@ -13,7 +13,7 @@ use crate::auth::{Authorisation, AuthorisationRequest, Invalidated};
 use crate::context::pending::{AuthorisationPurpose, RecheckLane, RecheckTurn, Waiting};
 use crate::context::{AgentOutput, Context, MetricEvent};
 use crate::features::addresses;
-use crate::shard::{Dialog, Ended, SubscriptionId, WatcherStatus, account_hash, route_flow};
+use crate::shard::{Dialog, Ended, SubscriptionId, WatcherStatus, account_hash};
 use crate::subscription_log::log_subscription;
 
 /// The accounts and subscriptions that one input rechecks. Without an open question nothing else would end the step, and requests would wait.
@@ -121,8 +121,7 @@ impl Notifier {
 
     /// Repeats a deactivation that was committed without effect, because the subscription had begun another epoch.
     pub fn repeat_deactivation(&mut self, cx: &Context<'_>, id: SubscriptionId) {
-        let is_open = cx.shard.subscription(id).is_some_and(|subscription| subscription.ended.is_none());
-        if is_open && self.rechecks.to_deactivate.contains(&id) {
+        if cx.shard.live_subscription(id).is_some() && self.rechecks.to_deactivate.contains(&id) {
             self.recheck_later(cx, id);
         }
     }
@@ -154,8 +153,7 @@ impl Notifier {
 
     fn recheck(&mut self, cx: &mut Context<'_>, turn: RecheckTurn) {
         let id = turn.id;
-        let subscription = cx.shard.subscription(id).filter(|subscription| subscription.ended.is_none());
-        let Some(subscription) = subscription else { return };
+        let Some(subscription) = cx.shard.live_subscription(id) else { return };
         let dialog = &subscription.dialog;
         let epoch = subscription.epoch;
         // A phone subscribes again after "deactivated", and never after "rejected" (RFC 6665 section 4.1.3).
@@ -176,8 +174,7 @@ impl Notifier {
         let presentity = if dialog.is_list() { watcher } else { address.as_str() };
         let question =
             AuthorisationRequest::of_subscription(watcher, dialog.event(), presentity, realm.domain());
-        let flow = dialog.route_set().next().and_then(route_flow);
-        let source = flow.map(|flow| flow.remote.to_string()).unwrap_or_default();
+        let source = dialog.flow().map(|flow| flow.remote.to_string()).unwrap_or_default();
         cx.outbox.authorise(AuthorisationPurpose::Recheck { turn, epoch, source }, question);
     }
 
@@ -198,8 +195,7 @@ impl Notifier {
         if authorisation.is_stale() {
             return;
         }
-        let subscription = cx.shard.subscription(id).filter(|subscription| subscription.ended.is_none());
-        let Some(subscription) = subscription else { return };
+        let Some(subscription) = cx.shard.live_subscription(id) else { return };
         if subscription.epoch != epoch {
             // The subscription moved meanwhile; authorise it again in its new epoch.
             return self.recheck_later(cx, id);

@@ -65,10 +65,8 @@ impl Notifier {
         if lacks_rules(cx) {
             return;
         }
-        let subscription = cx.shard.subscription(id).filter(|subscription| subscription.ended.is_none());
-        let Some(subscription) = subscription.filter(|subscription| !subscription.dialog.is_list()) else {
-            return;
-        };
+        let subscription = cx.shard.live_subscription(id).filter(|stored| !stored.dialog.is_list());
+        let Some(subscription) = subscription else { return };
         let dialog = &subscription.dialog;
         let is_pending = subscription.is_pending();
         let watcher = dialog.watcher();

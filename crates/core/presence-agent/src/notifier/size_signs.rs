@@ -20,7 +20,7 @@ use sip::transaction::SLOW;
 use super::Notifier;
 use super::flows::Floor;
 use crate::context::Context;
-use crate::shard::{Dialog, SubscriptionId, route_flow};
+use crate::shard::{Dialog, SubscriptionId};
 use crate::subscription_log::log_subscription;
 use crate::values::next_hop::NextHop;
 
@@ -90,7 +90,7 @@ impl Notifier {
         self.set_size_deadline(id, cx.now.monotonic + ANSWERED_WITHIN.saturating_sub(SLOW));
         if !dialog.has_proxies()
             && let Some(hop) = NextHop::of(dialog).filter(|hop| !hop.reliable)
-            && let Some(token) = dialog.route_set().next().and_then(route_flow)
+            && let Some(token) = dialog.flow()
         {
             self.want_probe(hop.address, token);
         }
@@ -204,7 +204,7 @@ impl Notifier {
     /// Returns the dialog of a live subscription if its NOTIFY in flight may be too large, and the next NOTIFY could be smaller.
     fn dialog_if_too_large<'a>(&self, cx: &Context<'a>, id: SubscriptionId) -> Option<&'a Dialog> {
         let sent = self.deliveries.in_flight(id)?;
-        let dialog = &cx.shard.subscription(id).filter(|subscription| subscription.is_live())?.dialog;
+        let dialog = &cx.shard.live_subscription(id)?.dialog;
         let may_lower = self.sizes.may_lower(sent.flow, sent.size, Floor::Brief, cx.now.monotonic);
         (may_lower && can_shrink(dialog)).then_some(dialog)
     }

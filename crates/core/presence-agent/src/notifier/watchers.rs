@@ -13,7 +13,7 @@ use super::Notifier;
 use crate::api::{ExplainedSubscription, WatcherState};
 use crate::context::Context;
 use crate::environment::Environment;
-use crate::shard::{Dialog, Ended, Subscription, SubscriptionId, WatcherStatus, route_flow};
+use crate::shard::{Dialog, Ended, Subscription, SubscriptionId, WatcherStatus};
 use crate::values::next_hop::NextHop;
 
 /// The watches of all lists whose presentities belong to this group.
@@ -164,7 +164,7 @@ impl Notifier {
     fn user_subscription(&self, cx: &Context<'_>, id: SubscriptionId) -> Option<v1::UserSubscription> {
         let subscription = cx.shard.subscription(id)?;
         let dialog = &subscription.dialog;
-        let flow = dialog.route_set().next().and_then(route_flow);
+        let flow = dialog.flow();
         Some(v1::UserSubscription {
             id: id.0,
             presentity: dialog.address().uri(),

@@ -67,8 +67,7 @@ pub(super) fn stored(cx: &Context<'_>, report: &Message, user: &PresentityKey) -
             contact: binding.contact.clone(),
         })
     };
-    let bindings = cx.shard.presentity(user).into_iter().flat_map(|state| state.bindings.iter());
-    bindings.filter_map(described).collect()
+    cx.shard.bindings(user.as_str()).filter_map(described).collect()
 }
 
 fn registered_address(report: &Message) -> u64 {

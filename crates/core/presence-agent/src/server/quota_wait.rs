@@ -47,7 +47,7 @@ impl QuotaWait {
 
 impl WaitingSubscribe {
     fn has_ended_subscription(&self, shard: &Shard) -> bool {
-        self.earlier.iter().any(|(id, _)| shard.subscription(*id).is_none_or(|earlier| !earlier.is_live()))
+        self.earlier.iter().any(|(id, _)| shard.live_subscription(*id).is_none())
     }
 
     fn has_lost_check(&self, shard: &Shard) -> bool {

@@ -69,8 +69,7 @@ impl Responder {
         stamp: Timestamp,
     ) {
         let uri = register.aor.uri();
-        let bindings =
-            cx.shard.presentity(&register.aor).into_iter().flat_map(|presentity| presentity.bindings.iter());
+        let bindings = cx.shard.bindings(register.aor.as_str());
         let gruu = register.gruu.then_some(uri.as_str());
         let to_tag = cx.keys.tags.response_tag(client.id.key);
         let bytes = responses::registered(&client.request, &to_tag, bindings, gruu, stamp, cx.now.unix);

@@ -119,9 +119,7 @@ impl Senders {
             return self.count_attempt(cx, account, &client.source, checked);
         };
         // All phones behind the proxy have the same flow, so a registered phone is known by the Call-ID of its REGISTER.
-        let mut bindings =
-            cx.shard.presentity_of(account).into_iter().flat_map(|state| state.bindings.iter());
-        if bindings.any(|binding| binding.call_id == client.request.call_id()) {
+        if cx.shard.bindings(account).any(|binding| binding.call_id == client.request.call_id()) {
             return checked;
         }
         self.count_attempt(cx, account, &source.to_string(), checked)
@@ -146,8 +144,7 @@ impl Senders {
             }
             return checked;
         };
-        let mut bindings =
-            cx.shard.presentity_of(account).into_iter().flat_map(|state| state.bindings.iter());
+        let mut bindings = cx.shard.bindings(account);
         let flow = |route: &str| route_uri(route.as_bytes()).and_then(recorded_flow);
         if bindings.any(|binding| flow(&binding.route).is_some_and(|flow| Some(flow.remote) == address)) {
             checked

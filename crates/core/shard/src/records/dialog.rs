@@ -10,12 +10,14 @@ use presence::package;
 use presence::repeat::RequestId;
 use presence::time::Lifetime;
 use proto::v1;
+use sip::FlowToken;
 
 use super::WatcherStatus;
 use super::dialog_extensions;
 use super::dialog_fields::DialogFields;
 use super::shared_text::{Routes, SharedHeaders, SharedText, SharedValues};
 use crate::level::Level;
+use crate::routes::route_flow;
 
 /// The fields of a subscription's requests that are stored.
 #[derive(Clone, Debug, PartialEq)]
@@ -334,6 +336,11 @@ impl Dialog {
 
     pub fn route_set(&self) -> impl Iterator<Item = &str> {
         self.routes.values()
+    }
+
+    /// Returns the flow of the watcher, which the first route names.
+    pub fn flow(&self) -> Option<FlowToken> {
+        self.route_set().next().and_then(route_flow)
     }
 
     /// Returns the content type of the NOTIFYs.

@@ -15,10 +15,14 @@ use crate::records::{CommandRefusal, Moment, Outcome};
 use crate::routes::route_flow;
 
 impl Shard {
+    /// Returns the bindings of a user, given by the text of its key.
+    pub fn bindings(&self, user: &str) -> impl Iterator<Item = &Binding> {
+        self.presentity_of(user).into_iter().flat_map(|state| state.bindings.iter())
+    }
+
     /// Returns the bindings of a user for whose flows a PBX vouches.
     pub fn vouched_bindings(&self, user: &PresentityKey) -> impl Iterator<Item = &Binding> {
-        let bindings = self.presentity(user).into_iter().flat_map(|state| state.bindings.iter());
-        bindings.filter(|binding| binding.vouch().is_some())
+        self.bindings(user.as_str()).filter(|binding| binding.vouch().is_some())
     }
 
     pub fn vouched_routes(&self, user: &PresentityKey) -> Vec<String> {
@@ -119,8 +123,7 @@ impl Shard {
         user: &PresentityKey,
         ends: impl Fn(&Binding) -> bool,
     ) -> Vec<Effect> {
-        let bindings = self.presentity(user).into_iter().flat_map(|state| state.bindings.iter());
-        let ending = bindings.filter(|binding| ends(binding));
+        let ending = self.bindings(user.as_str()).filter(|binding| ends(binding));
         ending.map(|binding| Effect::BindingEnded(user.clone(), Box::new(binding.clone()))).collect()
     }
 

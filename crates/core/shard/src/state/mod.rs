@@ -319,6 +319,11 @@ impl Shard {
         self.slots.get(id.slot())?.subscriptions.get(&id)
     }
 
+    /// Returns a subscription unless it has ended.
+    pub fn live_subscription(&self, id: SubscriptionId) -> Option<&Arc<Subscription>> {
+        self.subscription(id).filter(|subscription| subscription.is_live())
+    }
+
     /// Returns the subscription of the dialog with this local tag.
     pub fn subscription_of(&self, local_tag: &str) -> Option<&Arc<Subscription>> {
         let subscription = self.subscription(SubscriptionId::of(local_tag)?)?;

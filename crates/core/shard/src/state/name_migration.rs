@@ -121,7 +121,7 @@ impl Shard {
     pub(super) fn deactivate(&mut self, ids: Vec<SubscriptionId>, moment: Moment) -> Vec<Effect> {
         let mut effects = Vec::new();
         for id in ids {
-            if self.subscription(id).is_some_and(|subscription| subscription.is_live()) {
+            if self.live_subscription(id).is_some() {
                 self.change_subscription(id, |subscription| subscription.end(Ended::Deactivated, moment));
                 effects.push(Effect::NotifyDue(id));
             }

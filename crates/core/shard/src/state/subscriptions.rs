@@ -290,7 +290,7 @@ impl Shard {
         let old: Vec<_> = phone.old_routes.iter().filter_map(|route| route_flow(route)).collect();
         let moved = |id| {
             let dialog = &self.subscription(id)?.dialog;
-            let flow = dialog.route_set().next().and_then(route_flow).filter(|flow| old.contains(flow))?;
+            let flow = dialog.flow().filter(|flow| old.contains(flow))?;
             // If only the dispatcher changes, the proxies behind it are known to stay.
             if dialog.has_proxies() && !(flow == present && self.level.has(Capability::Flows)) {
                 return None;

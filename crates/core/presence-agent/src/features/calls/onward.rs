@@ -85,8 +85,10 @@ fn is_off(user: &Presentity) -> bool {
 
 /// Returns the phones of a user that a dispatcher can reach.
 pub(crate) fn phones(cx: &Context<'_>, user: &PresentityKey) -> Onward {
-    let bindings = cx.shard.presentity(user).into_iter().flat_map(|state| state.bindings.iter());
-    let reachable = bindings.filter(|binding| cx.now.log < binding.expires_at && !binding.route.is_empty());
+    let reachable = cx
+        .shard
+        .bindings(user.as_str())
+        .filter(|binding| cx.now.log < binding.expires_at && !binding.route.is_empty());
     let mut phones: Vec<_> = reachable
         .map(|binding| Location { contact: binding.contact.clone(), route: binding.route.to_string() })
         .collect();

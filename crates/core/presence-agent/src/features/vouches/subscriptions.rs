@@ -14,7 +14,7 @@ use crate::context::Context;
 use crate::context::pending::Waiting;
 use crate::exchange::{CallNumber, CallResult};
 use crate::features::moved_phones::OLD_FLOW_CHECK;
-use crate::shard::{Shard, SubscriptionId, WatcherStatus, route_flow};
+use crate::shard::{Shard, SubscriptionId, WatcherStatus};
 use crate::subscription_log::log_subscription;
 
 /// Has at most one entry for each watcher and subscription of the group.
@@ -96,8 +96,7 @@ impl VouchedSubscriptions {
             else {
                 continue;
             };
-            let flow = subscription.dialog.route_set().next().and_then(route_flow);
-            if flow.is_some_and(|flow| vouches.covers(&flow)) {
+            if subscription.dialog.flow().is_some_and(|flow| vouches.covers(&flow)) {
                 self.unvouched_since.remove(&id);
                 continue;
             }

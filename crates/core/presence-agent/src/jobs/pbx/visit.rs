@@ -390,9 +390,8 @@ impl Known {
         if self.count_watchers_at <= cx.now.monotonic {
             (self.count_watchers_at, self.watched) = (cx.now.monotonic + LINGER, Watched::default());
             let ids = cx.shard.presentity(key).into_iter().flat_map(|state| &state.watchers);
-            let live = ids
-                .filter_map(|id| cx.shard.subscription(*id))
-                .filter(|one| one.ended.is_none() && !one.dialog.is_list());
+            let live =
+                ids.filter_map(|id| cx.shard.live_subscription(*id)).filter(|one| !one.dialog.is_list());
             live.for_each(|subscription| self.watched.add(subscription.dialog.package()));
             self.watched.status |= cx.shard.presentity(key).is_some_and(has_call_rules);
             self.watched.mailbox |= gets_voicemail(key, cx);

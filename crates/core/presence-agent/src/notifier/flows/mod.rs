@@ -20,7 +20,7 @@ use sip::{FlowToken, Instant, Transport};
 
 pub(super) use self::sizes::{Floor, MessageSizes, SMALL, SizeLimits};
 pub(super) use self::windows::Windows;
-use crate::shard::{Dialog, SubscriptionId, route_flow};
+use crate::shard::{Dialog, SubscriptionId};
 
 /// Identifies the flow of one phone by hashes. Phones behind a proxy share `way` and `connection`. A collision only makes two phones
 /// share a window and their retries.
@@ -79,7 +79,7 @@ impl FlowId {
     const LAST: FlowId = FlowId { way: u32::MAX, user: u32::MAX, connection: u32::MAX, contact: u32::MAX };
 
     pub fn of(dialog: &Dialog) -> FlowId {
-        let token = dialog.route_set().next().and_then(route_flow);
+        let token = dialog.flow();
         let contact = placement::hash(dialog.remote_target().as_bytes()) as u32;
         FlowId {
             way: token.map_or(contact, |token| token.way() as u32),

@@ -197,10 +197,7 @@ impl Lists {
 }
 
 fn live_list(cx: &Context<'_>, id: SubscriptionId) -> Option<Arc<Subscription>> {
-    cx.shard
-        .subscription(id)
-        .filter(|subscription| subscription.ended.is_none() && subscription.dialog.is_list())
-        .cloned()
+    cx.shard.live_subscription(id).filter(|subscription| subscription.dialog.is_list()).cloned()
 }
 
 #[cfg(test)]

@@ -230,11 +230,7 @@ impl Lists {
             && rights.open == 0
             && rights.turn.is_none()
             && self.groups.have_started();
-        let subscription =
-            cx.shard.subscription(id).filter(|subscription| is_due && subscription.ended.is_none());
-        let Some(subscription) = subscription else {
-            return;
-        };
+        let Some(subscription) = cx.shard.live_subscription(id).filter(|_| is_due) else { return };
         let decided = watches.iter().filter_map(|watch| {
             Some((watch.entry.key.as_str(), watch.decision.as_ref()?.record(&watch.entry.key)))
         });
