@@ -50,7 +50,7 @@ pub(crate) fn answer(
 }
 
 fn is_of_peer(config: &AgentConfig, question: &AuthorisationRequest) -> bool {
-    let domain = || question.subject.account.rsplit_once('@').map_or("", |(_, domain)| domain);
+    let domain = || catalogue::domain_of(&question.subject.account);
     !config.peers.is_empty()
         && question.subject.method == "SUBSCRIBE"
         && !question.proof.is_digest()

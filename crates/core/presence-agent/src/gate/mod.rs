@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub(crate) use calls::COLLEAGUE;
+use catalogue::domain_of;
 use document_kinds::DocumentKind;
 use documents::Documents;
 pub use own_status::OwnStatus;
@@ -446,8 +447,4 @@ impl Gate<'_> {
             self.shard.calendar_time(self.now),
         )
     }
-}
-
-fn domain_of(address: &str) -> &str {
-    address.rsplit_once('@').map_or("", |(_, domain)| domain)
 }

@@ -300,7 +300,7 @@ fn recorded_watcher<'a>(cx: &Context<'a>, subscribe: &SubscribeRequest, account:
 /// Returns whether `recorded` is the name that level 1 wrote for `account`.
 fn is_older_spelling(recorded: &str, account: &str) -> bool {
     let uri = PresentityKey::restored(recorded).uri();
-    let domain = account.rsplit_once('@').map_or("", |(_, domain)| domain);
+    let domain = catalogue::domain_of(account);
     PresentityKey::of_uri_in(&uri, domain).is_some_and(|key| key.as_str() == account)
 }
 

@@ -228,8 +228,8 @@ impl SlotState {
                 continue;
             }
             let call_id = subscription.dialog.call_id().as_bytes();
-            let ranked = rendezvous::order(call_id, survivors.keys().copied());
-            let Some(&new_owner) = ranked.first().and_then(|rank| survivors.get(rank)) else { continue };
+            let first = rendezvous::first(call_id, survivors.keys().copied());
+            let Some(&new_owner) = first.and_then(|rank| survivors.get(&rank)) else { continue };
             let subscription = Arc::make_mut(subscription);
             subscription.set_owner(new_owner);
             let presentity = self.presentities.get(subscription.dialog.presentity());

@@ -60,13 +60,9 @@ impl RecentChanges {
                 if found < FOUND
                     && delivered.may_be_due(id, shard.due_position_with(subscription, Some(presentity)))
                 {
-                    let ranked = rendezvous::order(
-                        subscription.dialog.call_id().as_bytes(),
-                        survivors.keys().copied(),
-                    );
-                    let is_new = ranked
-                        .first()
-                        .is_some_and(|rank| moves.entry(survivors[rank]).or_default().insert(id));
+                    let call_id = subscription.dialog.call_id().as_bytes();
+                    let is_new = rendezvous::first(call_id, survivors.keys().copied())
+                        .is_some_and(|rank| moves.entry(survivors[&rank]).or_default().insert(id));
                     found += usize::from(is_new);
                 }
             }

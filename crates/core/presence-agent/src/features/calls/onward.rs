@@ -32,7 +32,7 @@ impl CallRequest {
         // A tenant that lets another one watch its users does not let it call them, unless that is mutual.
         let own = &billing.tenant;
         let other = &billing.presentity_tenant;
-        let is_mutual = cx.gate.may_reach(called, account.rsplit_once('@').map_or("", |(_, domain)| domain))
+        let is_mutual = cx.gate.may_reach(called, catalogue::domain_of(account))
             && (own.is_empty()
                 || other.is_empty()
                 || cx.env.tenants.may_watch_named(own, other) && cx.env.tenants.may_watch_named(other, own));
