@@ -68,8 +68,8 @@ pub(crate) struct Jobs {
     voicemail: VoicemailLamps,
     /// The job of PBXs needs all entries of lists, not only the changes.
     needs_lists: bool,
-    mailboxes: Mailboxes,
-    name_migration: NameMigration,
+    pub mailboxes: Mailboxes,
+    pub name_migration: NameMigration,
 }
 
 /// A job needs a name in [`JOBS`], a field in [`Jobs`], and its reset in `Jobs::follow`.
@@ -270,11 +270,6 @@ impl Jobs {
         self.calendars.health()
     }
 
-    /// Returns whether the domain has the entry of a PBX.
-    pub fn has_pbx(&self, domain: &str) -> bool {
-        self.pbx(domain).is_some()
-    }
-
     pub fn pbx(&self, domain: &str) -> Option<&Pbx> {
         self.pbx.entry(domain)
     }
@@ -337,10 +332,6 @@ impl Jobs {
         }
     }
 
-    pub fn name_migration(&mut self) -> &mut NameMigration {
-        &mut self.name_migration
-    }
-
     /// Returns whether the response belongs to a request of a job.
     pub fn handle_response(&mut self, cx: &mut Context<'_>, response: &Message) -> bool {
         if let Some(user) = self.voicemail.handle_response(cx, response) {
@@ -355,10 +346,6 @@ impl Jobs {
     /// Returns whether the node can stop without causing a repeat.
     pub fn is_idle(&self) -> bool {
         self.mailboxes.is_idle()
-    }
-
-    pub fn mailboxes(&mut self) -> &mut Mailboxes {
-        &mut self.mailboxes
     }
 
     /// Ends the jobs of the previous term, and begins the scan of a new term.

@@ -200,7 +200,7 @@ impl Agent {
             question.subject.presentity.rsplit_once('@').filter(|_| answer.unknown_presentity)?;
         let is_outsider = answer.account(question).rsplit_once('@').is_none_or(|(_, own)| own != domain);
         let is_granted = !matches!(answer.decision, BillingDecision::Deny | BillingDecision::Unavailable);
-        (is_granted && is_outsider && self.jobs.has_pbx(domain)).then(|| Authorisation {
+        (is_granted && is_outsider && self.jobs.pbx(domain).is_some()).then(|| Authorisation {
             decision: BillingDecision::Deny,
             status: 403,
             ..answer.clone()

@@ -326,7 +326,7 @@ impl Agent {
     /// Refuses new requests from now on; pending ones are completed.
     pub fn begin_stop(&mut self) {
         self.status.draining = true;
-        self.jobs.mailboxes().begin_stop();
+        self.jobs.mailboxes.begin_stop();
     }
 
     /// Returns whether no request and no delivery of a kept message is pending.

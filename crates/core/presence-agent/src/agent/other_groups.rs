@@ -43,7 +43,7 @@ impl Agent {
                     server!(self).resume_vouched(cx);
                 } else if !self.vouches.handle_answer(cx, number, &result)
                     && !self.erasure.handle_answer(cx, number, &result)
-                    && !self.jobs.name_migration().handle_answer(cx.outbox, number, &result)
+                    && !self.jobs.name_migration.handle_answer(cx.outbox, number, &result)
                 {
                     self.notifier.lists_mut().handle_answer(cx, number, result);
                 }

@@ -40,7 +40,7 @@ impl Server<'_> {
         {
             let user = &message.presentity;
             let is_wanted = message.sees_recipient && !decision::refuses_now(cx, user, account);
-            let is_sent = is_wanted && self.jobs.mailboxes().send_transient(cx, user, &message.kept);
+            let is_sent = is_wanted && self.jobs.mailboxes.send_transient(cx, user, &message.kept);
             return self.responder.respond_plain(cx, client, if is_sent { 202 } else { 480 });
         }
         if let Intent::Subscribe(subscribe) = &mut intent {
