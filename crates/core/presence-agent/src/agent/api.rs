@@ -84,11 +84,11 @@ impl Agent {
             }
             ApiRequest::Show(reader, watch) => boards::show(cx, &reader, &watch),
             ApiRequest::Belongings(key) => reads::belongings(cx, &key),
-            ApiRequest::AllLists if self.notifier.lists().unknown_groups().next().is_some() => {
+            ApiRequest::AllLists if self.notifier.lists.unknown_groups().next().is_some() => {
                 ApiReply::Unavailable(Cause::NoLeader)
             }
             ApiRequest::Lists | ApiRequest::AllLists => {
-                ApiReply::Addresses(self.notifier.lists().stored_addresses())
+                ApiReply::Addresses(self.notifier.lists.stored_addresses())
             }
             ApiRequest::StoredIn(domain) => ApiReply::Addresses(operations::tenants::stored_in(cx, &domain)),
             ApiRequest::Usage(slots) => operations::tenants::usage(cx, &slots),

@@ -82,9 +82,9 @@ impl Agent {
         // Take the value out, or an answer from the cache would later bring an outdated value back.
         self.grants.note_stale_seconds(authorisation.stale_seconds.take());
         let cx = &mut context!(self, now);
-        for answered in self.billing.handle_answer(cx, self.notifier.rechecks(), ticket, authorisation) {
+        for answered in self.billing.handle_answer(cx, &self.notifier.rechecks, ticket, authorisation) {
             if let AuthorisationPurpose::Recheck { turn, .. } = answered.purpose {
-                self.notifier.doubt_answer(&context!(self, now), turn, &answered.authorisation);
+                self.notifier.rechecks.doubt_answer(turn, &answered.authorisation, now.monotonic);
             }
             self.use_authorisation(answered, now);
         }
@@ -149,7 +149,7 @@ impl Agent {
             }
             AuthorisationPurpose::ListEntry(entry) => {
                 self.addresses.note_watcher(cx, question, authorisation);
-                self.notifier.lists_mut().handle_authorisation(cx, entry, authorisation);
+                self.notifier.lists.handle_authorisation(cx, entry, authorisation);
             }
             AuthorisationPurpose::Report { client, intent } => {
                 let main = addresses::resolve(cx, intent.presentity(), authorisation);

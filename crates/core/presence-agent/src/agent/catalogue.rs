@@ -79,7 +79,7 @@ impl Agent {
         }
         self.follow_catalogue(&before.catalogue, now);
         self.jobs.handle_people(&context!(self, now), before, &news.people);
-        self.notifier.lists_mut().handle_catalogue(&self.env.tenancy, news);
+        self.notifier.lists.handle_catalogue(&self.env.tenancy, news);
         let has_other_standings = !has_same_records && was_suspended != self.env.tenancy.suspended_domains();
         if has_other_standings {
             let cx = &context!(self, now);

@@ -174,8 +174,8 @@ impl Agent {
                 name_migration::finish_import(cx, number, is_stored);
             }
             Waiting::SetSubscriptionState(id) => self.notifier.repeat_deactivation(cx, id),
-            Waiting::SetWatches(id) => self.notifier.lists_mut().handle_recorded(id),
-            Waiting::ListRead => self.notifier.lists_mut().handle_read(cx, is_committed),
+            Waiting::SetWatches(id) => self.notifier.lists.handle_recorded(id),
+            Waiting::ListRead => self.notifier.lists.handle_read(cx, is_committed),
             Waiting::Grants => self.grants.handle_result(is_committed),
             Waiting::Erasure => self.erasure.handle_result(cx, is_committed),
             Waiting::CatalogueVersion => self.catalogue.version.handle_result(cx, is_committed),

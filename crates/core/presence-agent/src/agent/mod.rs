@@ -222,7 +222,7 @@ impl Agent {
     pub fn handle_dispatchers(&mut self, reached: BTreeMap<SocketAddr, LinkId>, now: Now) {
         self.ticks.end_rest();
         self.jobs.set_dispatchers(&reached, now.monotonic);
-        self.notifier.peers_mut().set_dispatchers(&reached, now.monotonic);
+        self.notifier.peers.set_dispatchers(&reached, now.monotonic);
         for next_hop in self.ownership.set_reached(reached, now.monotonic) {
             self.retry_notifies(next_hop, now);
         }
@@ -242,7 +242,7 @@ impl Agent {
 
     /// Takes the addresses of a peer.
     pub(crate) fn handle_peer(&mut self, name: &str, remote: &crate::jobs::RemoteService, now: Now) {
-        self.notifier.peers_mut().set_remote(name, remote, now.monotonic);
+        self.notifier.peers.set_remote(name, remote, now.monotonic);
     }
 
     /// Returns how the calendars at URLs are doing. Only the leader has any.
@@ -369,7 +369,7 @@ impl Agent {
         // An agent that begins with a state has missed the reports of billing about its subscriptions, as after a split or a move.
         // Billing reports a change once, so a blocked watcher would otherwise stay subscribed.
         if !self.status.booted && !broken(Mutant::EarlierReportsIgnored) {
-            self.notifier.rechecks_mut().report(&Invalidated::All, now.monotonic);
+            self.notifier.rechecks.report(&Invalidated::All, now.monotonic);
         }
         let is_scanned = !(self.status.booted && broken(Mutant::SnapshotUnscanned));
         // The next steps may send NOTIFYs, and the snapshot may have raised their epochs.
@@ -408,7 +408,7 @@ impl Agent {
     fn finish_input(&mut self, now: Now) {
         loop {
             while let Some((purpose, question)) = self.outbox.poll_question() {
-                let changes = self.notifier.rechecks();
+                let changes = &self.notifier.rechecks;
                 if let Some(answered) = self.billing.ask(&mut context!(self, now), changes, purpose, question)
                 {
                     self.use_authorisation(answered, now);

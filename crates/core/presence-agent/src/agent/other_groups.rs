@@ -23,7 +23,7 @@ const ROUTED: u64 = 1 << 63;
 impl Agent {
     /// Returns whether every other group has reported its lists.
     pub fn knows_all_groups(&self) -> bool {
-        self.notifier.lists().unknown_groups().next().is_none()
+        self.notifier.lists.unknown_groups().next().is_none()
     }
 
     /// Reads all presentities.
@@ -45,7 +45,7 @@ impl Agent {
                     && !self.erasure.handle_answer(cx, number, &result)
                     && !self.jobs.name_migration.handle_answer(cx.outbox, number, &result)
                 {
-                    self.notifier.lists_mut().handle_answer(cx, number, result);
+                    self.notifier.lists.handle_answer(cx, number, result);
                 }
             }
             FromRouter::Feed(source, piece) => self.handle_feed(source, piece, now),
@@ -78,7 +78,7 @@ impl Agent {
                 CatalogueNews::default(),
             ));
         }
-        feed.extend(self.notifier.lists_mut().begin_feed(cx.env));
+        feed.extend(self.notifier.lists.begin_feed(cx.env));
         feed.extend(self.account_counts.begin(cx.config, cx.shard));
         feed.push(FeedUpdate::Erased(GroupProgress::own(cx)));
         feed.push(FeedUpdate::Complete {
@@ -92,7 +92,7 @@ impl Agent {
         match call {
             RoutedCall::Api(request) => self.handle(Input::Api(ApiTicket(ROUTED | number.0), *request), now),
             RoutedCall::Watches(question) => {
-                self.notifier.lists_mut().handle_question(&mut context!(self, now), number, question);
+                self.notifier.lists.handle_question(&mut context!(self, now), number, question);
             }
             RoutedCall::ImportName(state) => name_migration::import(&mut self.outbox, number, *state),
             RoutedCall::FlushHistory => self.outbox.answer(number, Ok(RoutedAnswer::Done)),
@@ -100,7 +100,7 @@ impl Agent {
     }
 
     fn handle_feed(&mut self, source: GroupId, piece: Vec<FeedUpdate>, now: Now) {
-        self.notifier.lists_mut().handle_feed(&mut context!(self, now), source, &piece);
+        self.notifier.lists.handle_feed(&mut context!(self, now), source, &piece);
         self.vouches.handle_feed(&context!(self, now), &piece);
         for update in piece {
             match update {

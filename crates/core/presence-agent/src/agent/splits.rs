@@ -61,7 +61,7 @@ impl Agent {
         }
         let shard = self.shard.split(split, self.status.applied);
         let dirty = self.notifier.dirty().filter(|id| self.shard.has_moved(id.slot())).collect();
-        let rechecks = self.notifier.rechecks().open(now.monotonic);
+        let rechecks = self.notifier.rechecks.open(now.monotonic);
         self.account_counts = AccountCounts::default();
         // A job would take the missing state of a moved user for a change.
         self.jobs.restart(&mut context!(self, now));
@@ -76,7 +76,7 @@ impl Agent {
         let Inheritance { shard, dirty, rechecks, named } = inheritance;
         let index = shard.born_at();
         self.notifier.scan_first(dirty);
-        self.notifier.rechecks_mut().inherit(rechecks, now.monotonic);
+        self.notifier.rechecks.inherit(rechecks, now.monotonic);
         self.grants.inherit(named);
         self.replace(Ok(shard), index, now);
     }
@@ -90,7 +90,7 @@ impl Agent {
         let new: Vec<_> = slots.groups().difference(&self.env.slots.groups()).copied().collect();
         (self.env.slots, self.status.leads) = (slots, false);
         self.outbox.routing.has_other_groups = true;
-        self.notifier.lists_mut().mark_groups(&self.env, &new);
+        self.notifier.lists.mark_groups(&self.env, &new);
         self.finish_input(now);
     }
 
@@ -104,7 +104,7 @@ impl Agent {
     /// Ends the wait for the lists of other groups if all that are missing have no majority. Returns whether it did.
     pub fn open_without(&mut self, is_lost: impl Fn(GroupId) -> bool) -> bool {
         let Some(opening) = &mut self.opening else { return false };
-        opening.needs_lists = !self.notifier.lists().unknown_groups().all(is_lost);
+        opening.needs_lists = !self.notifier.lists.unknown_groups().all(is_lost);
         !opening.needs_lists
     }
 

@@ -123,12 +123,12 @@ impl Agent {
         // Work that reads many records would delay a takeover.
         let is_taking_over = self.maintenance.is_taking_over();
         self.jobs.tick(cx, leading.filter(|_| booted).map(|leading| leading.term), is_taking_over);
-        self.jobs.follow_lists(cx, self.notifier.lists_mut().watchers_mut());
+        self.jobs.follow_lists(cx, &mut self.notifier.lists.watchers);
         if !booted {
             return;
         }
         self.notifier.tick(cx);
-        let is_list = |address: &str| self.notifier.lists().is_list(&self.env, address, address);
+        let is_list = |address: &str| self.notifier.lists.is_list(&self.env, address, address);
         self.vouches.tick(cx, leading.map(|leading| leading.term), is_list);
         self.addresses.tick(cx, self.billing.is_silent(now.monotonic));
         self.grants.tick(cx);

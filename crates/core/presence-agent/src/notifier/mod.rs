@@ -80,11 +80,13 @@ pub(crate) struct Notifier {
     scanned_first: BTreeSet<SubscriptionId>,
     /// How far the changed rules of a domain have been applied.
     rules_walk: Option<Bounds<SubscriptionId>>,
-    rechecks: RecheckQueue,
+    pub rechecks: RecheckQueue,
     /// The rechecks that may still begin during this input.
     recheck_steps: usize,
-    lists: Lists,
-    peers: PeerWatches,
+    /// The lists; public for the answers of billing and the messages of other groups.
+    pub lists: Lists,
+    /// The watches at other presence services; public for their NOTIFYs.
+    pub peers: PeerWatches,
     /// The fetches of lists that wait for the state of their watches.
     fetches: BTreeMap<SubscriptionId, Arc<Subscription>>,
     /// The conditions of requests whose NOTIFYs are still to be sent.
@@ -185,28 +187,6 @@ impl Notifier {
 
     pub fn lost_phones(&self, now: Instant) -> BTreeMap<SocketAddr, BTreeSet<u32>> {
         self.deliveries.closed.lost_phones(now)
-    }
-
-    /// Returns the lists, for the answers of billing and the messages of other groups.
-    pub fn lists(&self) -> &Lists {
-        &self.lists
-    }
-
-    pub fn lists_mut(&mut self) -> &mut Lists {
-        &mut self.lists
-    }
-
-    /// Returns the watches at other presence services, for their NOTIFYs.
-    pub fn peers_mut(&mut self) -> &mut PeerWatches {
-        &mut self.peers
-    }
-
-    pub fn rechecks(&self) -> &RecheckQueue {
-        &self.rechecks
-    }
-
-    pub fn rechecks_mut(&mut self) -> &mut RecheckQueue {
-        &mut self.rechecks
     }
 
     /// Records the time of an applied entry.
@@ -387,7 +367,7 @@ impl Notifier {
         | Effect::SubscriptionEnded(id)
         | Effect::WatchesSet(id)
         | Effect::SubscriptionMoved { id, .. } = *effect
-            && cx.shard.is_list_subscription(id) | self.lists.watchers().has(id)
+            && cx.shard.is_list_subscription(id) | self.lists.watchers.has(id)
         {
             self.lists.share_subscription(cx, id);
         }
@@ -502,7 +482,7 @@ impl Notifier {
     fn adopt(&mut self, cx: &mut Context<'_>, id: SubscriptionId, due: Position) {
         // No position shows the changes of a list's entries, of the lists that watch a presentity, or of a peer's user. So
         // these subscriptions always count as due; otherwise a change during the takeover would be lost.
-        let live = cx.shard.subscription(id).filter(|subscription| subscription.ended.is_none());
+        let live = cx.shard.live_subscription(id);
         let has_no_position = live.is_some_and(|live| {
             live.dialog.is_list()
                 || live.dialog.package().reports_on.is_some()

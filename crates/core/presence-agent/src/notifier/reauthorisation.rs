@@ -126,11 +126,6 @@ impl Notifier {
         }
     }
 
-    /// Passes an answer that an adapter gave to a recheck to [`RecheckQueue::doubt_answer`].
-    pub fn doubt_answer(&mut self, cx: &Context<'_>, turn: RecheckTurn, answer: &Authorisation) {
-        self.rechecks.doubt_answer(turn, answer, cx.now.monotonic);
-    }
-
     /// Schedules a recheck of a subscription that is new to this node or was refreshed, if its account changed
     /// lately: the node that took the request may not have received that change.
     pub fn schedule_recheck(&mut self, cx: &mut Context<'_>, id: SubscriptionId) {

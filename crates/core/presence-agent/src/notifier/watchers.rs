@@ -221,7 +221,7 @@ impl Notifier {
         });
         let plain =
             plain.map(|(id, subscription)| Found { id, subscription, is_pending: subscription.is_pending() });
-        let listed = self.lists.watchers().of(key).filter_map(|(id, subscription, billing)| {
+        let listed = self.lists.watchers.of(key).filter_map(|(id, subscription, billing)| {
             let dialog = &subscription.dialog;
             let state = cx.gate.subscription_state(dialog.watcher(), key.as_str(), dialog.package(), billing);
             let is_pending = state == WatcherStatus::Pending || subscription.is_pending();

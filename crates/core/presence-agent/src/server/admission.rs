@@ -240,7 +240,7 @@ impl Server<'_> {
                 };
                 subscribe.read_list(request, account, cx.config)?;
                 if subscribe.is_list() && subscribe.kind != SubscribeKind::InDialog {
-                    self.notifier.lists().check_length(cx.env, &subscribe.presentity, account)?;
+                    self.notifier.lists.check_length(cx.env, &subscribe.presentity, account)?;
                 }
                 let max = if cx.config.open { 0 } else { cx.config.limits.subscriptions_per_account };
                 subscribe.apply(authorisation.grant(state, max));

@@ -267,7 +267,7 @@ impl Server<'_> {
         }
         let sender = client.sender.as_ref().map_or("", PresentityKey::as_str);
         // A request to an alias does not get the list at the main address, so the phone would subscribe again without end.
-        let is_missed = self.notifier.lists().is_list(cx.env, subscribe.presentity.as_str(), sender)
+        let is_missed = self.notifier.lists.is_list(cx.env, subscribe.presentity.as_str(), sender)
             && presentity(client.request.request_uri(), cx.env)
                 .is_ok_and(|named| named == subscribe.presentity);
         if is_missed && cx.shard.subscription(id).is_some_and(|stored| !stored.dialog.is_list()) {

@@ -146,8 +146,8 @@ impl Server<'_> {
 
     /// Answers the NOTIFY of a PBX or a peer.
     fn answer_notify(&mut self, cx: &mut Context<'_>, link: LinkId, request: &Message, tag: SubscriberTag) {
-        let is_known = self.jobs.handle_notify(cx, request, tag)
-            || self.notifier.peers_mut().handle_notify(cx, request, tag);
+        let is_known =
+            self.jobs.handle_notify(cx, request, tag) || self.notifier.peers.handle_notify(cx, request, tag);
         // The last NOTIFY follows the 200 to the SUBSCRIBE that ended its dialog. The dialog is unknown by then, but a 481 would be wrong.
         let state = request.subscription_state().ok().flatten();
         let is_last = state.is_some_and(|state| state.state == Substate::Terminated);

@@ -87,7 +87,7 @@ impl Server<'_> {
         let may_become_list = known.is_none() || is_refresh && subscribe::supports_lists(request);
         if !subscribe.is_list()
             && may_become_list
-            && self.notifier.lists().is_list(cx.env, subscribe.presentity.as_str(), sender)
+            && self.notifier.lists.is_list(cx.env, subscribe.presentity.as_str(), sender)
         {
             // A subscription never changes into a list (RFC 4662 section 4.5), so the phone has to begin a new one.
             if is_refresh {

@@ -43,7 +43,7 @@ pub(crate) struct Lists {
     /// The watches by their entries and main addresses, and with [`SOURCE`] the stored lists from which a list was made.
     index: BTreeSet<(PresentityKey, SubscriptionId, Place)>,
     stored: StoredLists,
-    watchers: ListWatchers,
+    pub watchers: ListWatchers,
     groups: Groups,
     questions: Questions,
     turns: Turns,
@@ -171,14 +171,6 @@ impl Lists {
         for key in &news.people {
             self.outdated.extend(self.indexed(key).into_iter().map(|(id, _)| id));
         }
-    }
-
-    pub(in crate::notifier) fn watchers(&self) -> &ListWatchers {
-        &self.watchers
-    }
-
-    pub fn watchers_mut(&mut self) -> &mut ListWatchers {
-        &mut self.watchers
     }
 
     /// Adds a list, or takes the record of a known list after a request or a new epoch. `first_version` is that of the
