@@ -43,7 +43,7 @@ pub(crate) struct Deliveries {
 }
 
 /// Kept small: there is one for each owned subscription, and most are idle.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 struct Delivery {
     delivered: Position,
     /// The hash of the document that the watcher accepted last in this epoch; 0: it is not known what the watcher has.
@@ -67,8 +67,9 @@ struct Delivery {
 }
 
 /// Where a subscription waits to send. Entries are not removed from the queues, so an entry is skipped if its subscription has `None`.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
 enum Turn {
+    #[default]
     None,
     InQueue,
     InWindow,
@@ -144,20 +145,7 @@ impl Deliveries {
     /// Adds an owned subscription whose watcher has everything up to `delivered`. Returns the branch of a NOTIFY in
     /// flight with a CSeq of an older epoch, whose response is meaningless now.
     pub fn own(&mut self, id: SubscriptionId, epoch: u32, delivered: Position) -> Option<Arc<str>> {
-        let fresh = Delivery {
-            delivered,
-            epoch,
-            document: 0,
-            version: 0,
-            sent: 0,
-            hop: None,
-            flow: None,
-            accepted_since: 0,
-            in_flight: None,
-            failures: None,
-            turn: Turn::None,
-            is_stale: false,
-        };
+        let fresh = Delivery { delivered, epoch, ..Delivery::default() };
         let delivery = self.owned.entry(id).or_insert(fresh);
         // Leave the window. The answer to a request needs no room there, and a new epoch may have another flow.
         if delivery.turn == Turn::InWindow {

@@ -4,52 +4,33 @@
 //! NOTIFY, and ends it unless that is accepted soon. Meanwhile the new SUBSCRIBE waits (`server::quota_wait`). A phone that was only slow
 //! gets a last NOTIFY that asks it to subscribe again.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::{Notifier, with_due_position};
 use crate::context::Context;
 use crate::shard::{SubscriptionId, WatcherStatus};
 
-/// The subscriptions that are being checked.
-#[derive(Debug, Default)]
-pub(super) struct Leftovers(BTreeSet<SubscriptionId>);
-
 /// The time for the answer, from the sending of the NOTIFY. It allows for one retransmission (Timer E), and ends before the new SUBSCRIBE has waited too long.
 const CHECK: Duration = Duration::from_millis(600);
-
-impl Leftovers {
-    pub fn has(&self, id: SubscriptionId) -> bool {
-        self.0.contains(&id)
-    }
-
-    pub fn remove(&mut self, id: SubscriptionId) {
-        self.0.remove(&id);
-    }
-
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-}
 
 impl Notifier {
     pub(super) fn check_leftover(&mut self, cx: &Context<'_>, id: SubscriptionId) {
         let Some((_, due)) = with_due_position(cx.shard, id).filter(|_| self.deliveries.has(id)) else {
             return;
         };
-        self.leftovers.0.insert(id);
+        self.leftovers.insert(id);
         self.deliveries.repeat(id, due);
     }
 
     /// Ends the subscriptions whose check has failed. A check lasts until that is in the log, because the command is void if the phone's
     /// REGISTER has moved the subscription meanwhile.
     pub(super) fn end_leftovers(&mut self, cx: &mut Context<'_>) {
-        self.leftovers.0.retain(|id| cx.shard.live_subscription(*id).is_some());
+        self.leftovers.retain(|id| cx.shard.live_subscription(*id).is_some());
         let is_leftover = |id: &SubscriptionId| {
             self.age_of_notify(cx, *id).is_some_and(|waited| waited >= CHECK)
                 || self.deliveries.has_failed(*id)
         };
-        let ended: Vec<_> = self.leftovers.0.iter().copied().filter(is_leftover).collect();
+        let ended: Vec<_> = self.leftovers.iter().copied().filter(is_leftover).collect();
         for id in ended {
             let cause = "the phone does not answer, and has subscribed to the same key again";
             self.propose_subscription_state(cx, id, WatcherStatus::Deactivated, cause);

@@ -39,7 +39,6 @@ use entry_times::EntryTimes;
 use feature_keys::FeatureKeys;
 use flow_signs::WantedProbes;
 use flows::SizeLimits;
-use leftovers::Leftovers;
 use lists::Lists;
 use old_flows::OldFlows;
 use pacing::Pacing;
@@ -72,7 +71,8 @@ pub(crate) struct Notifier {
     sizes: SizeLimits,
     size_checks: SizeChecks,
     probes: WantedProbes,
-    leftovers: Leftovers,
+    /// The subscriptions that are being checked; see [`leftovers`].
+    leftovers: BTreeSet<SubscriptionId>,
     old_flows: OldFlows,
     /// The last subscription that a scan has checked, while it runs; see [`Notifier::scan`].
     scan: Option<Option<SubscriptionId>>,
@@ -134,7 +134,7 @@ impl Notifier {
             sizes: SizeLimits::default(),
             size_checks: SizeChecks::default(),
             probes: WantedProbes::default(),
-            leftovers: Leftovers::default(),
+            leftovers: BTreeSet::new(),
             old_flows: OldFlows::default(),
             scan: None,
             scanned_first: BTreeSet::new(),
@@ -258,7 +258,7 @@ impl Notifier {
         self.peers.retain(id, |_| false);
         self.conditions.remove(&id);
         self.pacing.disown(id);
-        self.leftovers.remove(id);
+        self.leftovers.remove(&id);
         self.old_flows.remove(id);
         self.size_checks.remove(id);
         self.partials.forget(id);
@@ -623,7 +623,7 @@ impl Notifier {
         }
         let ends = match disposition {
             Disposition::Delivered => {
-                self.leftovers.remove(id);
+                self.leftovers.remove(&id);
                 self.old_flows.note_accepted(id);
                 self.deliveries.delivered(id, due, now);
                 return self.lists.handle_delivered(id);
@@ -673,7 +673,7 @@ impl Notifier {
     fn needs_second_481(&self, id: SubscriptionId, dialog: &Dialog) -> bool {
         let may_have_other_way = NextHop::of(dialog).is_some_and(|hop| hop.has_proxy && hop.reliable);
         let is_in_doubt = self.deliveries.is_first(id) || may_have_other_way && !self.deliveries.is_retry(id);
-        is_in_doubt && !self.leftovers.has(id)
+        is_in_doubt && !self.leftovers.contains(&id)
     }
 
     /// Handles a NOTIFY that has certainly not reached the watcher.
