@@ -120,7 +120,7 @@ impl Editor<'_> {
             return Err(Invalid.because("the end is in the past", "write a later one, or none"));
         }
         if let Some(Maker::Token(key)) = Maker::of(&credential) {
-            let ended = || Forbidden.because("this token was revoked or has ended", "use another token");
+            let ended = || Forbidden.because(reasons::token_ended(), "use another token");
             let maker = self.tenancy.catalogue.credential(key, now).ok_or_else(ended)?;
             if maker.ends != 0 && (credential.ends == 0 || credential.ends > maker.ends) {
                 credential.ends = maker.ends;

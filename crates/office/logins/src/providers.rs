@@ -292,9 +292,7 @@ async fn exchange(
                 _ => LoginRefusal::Provider(text),
             }
         }
-        RequestTokenError::Request(failure) => {
-            provider_fault(format!("the token cannot be fetched: {failure}"))
-        }
+        RequestTokenError::Request(failure) => request_fault("the token cannot be fetched", &failure),
         // These errors quote the answer, which may have a token.
         _ => provider_fault("the answer of the token endpoint is not that of OAuth 2.0"),
     })
@@ -329,9 +327,18 @@ async fn read<T: DeserializeOwned>(
             Err(RequestFailure::Status(reply.status.as_u16()))
         }
     };
-    let body = fetch.await.map_err(|failure| provider_fault(format!("{what} cannot be read: {failure}")))?;
+    let body = fetch.await.map_err(|failure| request_fault(&format!("{what} cannot be read"), &failure))?;
     serde_json::from_slice(&body)
         .map_err(|_| provider_fault(format!("{what} is not as OpenID Connect defines it")))
+}
+
+/// Keeps the clauses of the failure, or the pages could not translate them.
+fn request_fault(what: &str, failure: &RequestFailure) -> LoginRefusal {
+    let mut reason = reasons::Reason::from(what).because(failure.reason());
+    for clause in &mut reason.0 {
+        clause.text = one_line(&clause.text);
+    }
+    LoginRefusal::Provider(reason)
 }
 
 /// Refuses a URL without TLS, unless it is on loopback, which the guard permits only by a setting.

@@ -370,6 +370,17 @@ pub fn refusal_page(title: impl Into<String>, text: impl Into<String>) -> Html<S
     rendered(&RefusalPage { frame: Frame::default(), title: title.into(), text: text.into() })
 }
 
+/// The clauses that call the caller a token. A visitor knows only a log-in.
+const ABOUT_TOKEN: [ClauseCode; 7] = [
+    ClauseCode::not_opened,
+    ClauseCode::not_opened_all,
+    ClauseCode::not_opened_histories,
+    ClauseCode::opens_only,
+    ClauseCode::token_ended,
+    ClauseCode::not_acting,
+    ClauseCode::account_ended,
+];
+
 /// Returns a title and a text for people. The errors of the API name HTTP headers and settings.
 pub fn explained(error: &ApiError) -> (String, String) {
     let (title, text) = match error.status() {
@@ -385,13 +396,18 @@ pub fn explained(error: &ApiError) -> (String, String) {
         }
         StatusCode::GATEWAY_TIMEOUT => (t("error-timeout"), t("error-timeout-text").into()),
         StatusCode::UNAUTHORIZED => (t("error-login"), t("error-login-text").into()),
+        // This reason has its remedy already. The API's general remedy would name the wrong person.
+        StatusCode::FORBIDDEN if error.reason().has(ClauseCode::resume) => {
+            (t("error-outage"), sentence(error.reason()))
+        }
         StatusCode::FORBIDDEN if is_suspension(error) => {
             (t("error-outage"), sentence(&error.reason_and_remedy()))
         }
-        StatusCode::FORBIDDEN => (
+        StatusCode::FORBIDDEN if ABOUT_TOKEN.iter().any(|code| error.reason().has(*code)) => (
             t("error-forbidden"),
             capitalised(&translated(error.reason()).replacen("this token ", "this log-in ", 1)),
         ),
+        StatusCode::FORBIDDEN => (t("error-forbidden"), sentence(error.reason())),
         StatusCode::NOT_FOUND => (t("error-not-found"), sentence(&error.reason_and_remedy())),
         _ => (t("error-other"), sentence(&error.reason_and_remedy())),
     };

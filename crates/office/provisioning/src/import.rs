@@ -25,8 +25,6 @@ use proto::v1::{AbsentPerson, ImportRow, Person, PlannedRow, Renumber, RowDecisi
 
 /// The lines that the warnings of one kind name.
 const MAX_WARNINGS: usize = 10;
-/// The verb in the warning about a waiting row.
-
 /// In milliseconds.
 const DAY: u64 = 24 * 3_600 * 1_000;
 /// The digits before the extension in a direct number. `1101` is another extension than `101`.

@@ -57,6 +57,10 @@ clauses! {
         language() = "this language is not offered";
         reload() = "load the page again";
         not_opened(address) = "this token does not open {address}";
+        not_opened_all() = "this token does not open every address";
+        not_opened_histories() = "this token does not open these histories";
+        opens_only(path) = "this token opens only {path}";
+        token_ended() = "this token was revoked or has ended";
         not_acting(address) = "this token may not act for {address}";
         account_ended() = "the account of this token is blocked or removed";
         status_hidden(address) = "the rules of {address} do not show the status to this log-in";

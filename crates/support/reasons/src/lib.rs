@@ -6,6 +6,7 @@
 //! A string converts to a clause without a code. That is for the words of another server, and for what no translated page shows.
 
 mod clauses;
+pub mod frozen;
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
@@ -44,7 +45,7 @@ impl Reason {
     ///
     /// Clauses that make another sentence are ignored: a process that does not know them may have changed or shortened the sentence.
     pub fn received(sentence: &str, clauses: Reason) -> Reason {
-        if clauses == sentence { clauses } else { sentence.into() }
+        if clauses == sentence { clauses } else { frozen::reason(sentence) }
     }
 
     /// Appends a cause or a detail, after a colon.

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use http_api::json::{ErrorCode, Refusal, RefusalClauses};
 use http_client::FailedStage;
-use reasons::ClauseCode;
+use reasons::{ClauseCode, frozen};
 use serde_json::json;
 
 use super::table::{printable, printable_lines};
@@ -60,11 +60,13 @@ impl Failure {
             refusal.hint = "upgrade that role, then try again".into();
             refusal.clauses = None;
         }
-        if let Some(clauses) = &mut refusal.clauses
-            && let Some(remedy) = remedy_with_command(clauses)
-        {
-            clauses.hint = remedy.into();
+        let of_0_5_0 =
+            RefusalClauses { error: frozen::reason(&refusal.error), hint: frozen::reason(&refusal.hint) };
+        if let Some(remedy) = remedy_with_command(refusal.clauses.as_deref().unwrap_or(&of_0_5_0)) {
             refusal.hint = remedy.to_owned();
+            if let Some(clauses) = &mut refusal.clauses {
+                clauses.hint = remedy.into();
+            }
         }
         Failure::Refused { status, refusal }
     }
@@ -180,10 +182,14 @@ mod tests {
             ("no PBX".into(), reasons::list_pbxs(), "`vedette ctl pbx`"),
             (reasons::operator_field(&"upstream"), "leave it out".into(), "--beside"),
         ] {
-            let clauses = Some(Box::new(RefusalClauses { error, hint }));
+            let clauses = RefusalClauses { error, hint };
+            let (error, hint) = (clauses.error.to_string(), clauses.hint.to_string());
+            let of_0_5_0 = Refusal { code: ErrorCode::of_status(403), error, hint, ..Refusal::default() };
+            let clauses = Some(Box::new(clauses));
             let refusal = Refusal { code: ErrorCode::of_status(403), clauses, ..Refusal::default() };
 
             assert!(Failure::of_api(403, refusal).to_string().contains(remedy), "{remedy}");
+            assert!(Failure::of_api(403, of_0_5_0).to_string().contains(remedy), "{remedy} from 0.5.0");
         }
     }
 }

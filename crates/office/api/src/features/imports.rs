@@ -13,6 +13,7 @@ use http_api::json::Imported;
 use http_api::query::{ImportOrigin, ImportQuery};
 use proto::{op, v1};
 use provisioning::RowAction;
+use reasons::frozen;
 use rpc::ReceivedStream;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -86,8 +87,9 @@ impl ImportApi {
                 status.into()
             }
         };
-        let (plan, pieces) =
+        let (mut plan, pieces) =
             timeout(STEP_TIME, planned).await.map_err(|_| ApiError::timed_out())?.map_err(failed)?;
+        complete_plan_of_0_5_0(&mut plan);
         let (sender, progress) = watch::channel(Progress { stored: plan.stored, failure: None });
         let managers = self.managers.clone();
         runtime::spawn(async move {
@@ -172,6 +174,15 @@ pub fn busy() -> ApiError {
     ApiError::busy("this server is reading too many files of people", "send the file again in a few seconds")
 }
 
+/// A manager of 0.5.0 sends only the warnings. Without the two fields, the preview would not ask before an import locks its sender out.
+fn complete_plan_of_0_5_0(plan: &mut v1::ImportPiece) {
+    plan.logs_sender_out |= plan.warnings.iter().any(|warning| frozen::logs_sender_out(warning));
+    if plan.repeated_questions.is_empty() {
+        let questions = plan.warnings.iter().filter(|warning| frozen::repeats_question(warning));
+        plan.repeated_questions = questions.cloned().collect();
+    }
+}
+
 /// Reports the progress of an import. Returns the version of the catalogue at its end.
 async fn follow(
     mut pieces: ReceivedStream<v1::ImportPiece>,
@@ -195,4 +206,27 @@ fn interrupted(status: Status, when: &str) -> ApiError {
     let error = format!("the import was interrupted {when}: {}", rpc::reason(&status));
     let hint = "some people may be stored; send the same import again, which stores the others";
     ApiError::new(StatusCode::GATEWAY_TIMEOUT, error, hint)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_warnings_of_a_manager_of_0_5_0_mark_a_lock_out_and_the_questions() {
+        let question = "line 2 (101@a.test) waits for a decision: is this the same person?";
+        for (warning, logs_out) in [
+            (catalogue::OWN_LOCK_OUT, true),
+            ("you move yourself to 102@a.test, which ends your session", true),
+            ("line 3 (you move yourself to B) is skipped, because it is empty", false),
+        ] {
+            let warnings = vec![warning.to_owned(), question.to_owned()];
+            let mut plan = v1::ImportPiece { warnings, ..Default::default() };
+
+            complete_plan_of_0_5_0(&mut plan);
+
+            assert_eq!(plan.logs_sender_out, logs_out, "{warning}");
+            assert_eq!(plan.repeated_questions, [question]);
+        }
+    }
 }

@@ -111,10 +111,7 @@ impl ApiGate {
         };
         if let Some(path) = only_path {
             refused("rights");
-            return Err(ApiError::forbidden(
-                format!("this token opens only {path}"),
-                "use a token with another role",
-            ));
+            return Err(ApiError::forbidden(reasons::opens_only(&path), "use a token with another role"));
         }
         let token = Some(TokenId::Stored(key));
         let who = format!("token {}", holder.name);

@@ -292,7 +292,7 @@ impl Access {
             (
                 Right::ReadState | Right::ReadPrivate | Right::SetStatus | Right::Change | Right::StartCall,
                 _,
-            ) => reasons::not_opened(&"every address"),
+            ) => reasons::not_opened_all(),
         };
         Err(outside(rights, refusal))
     }
@@ -304,7 +304,7 @@ impl Access {
         let are_own = !domains.is_empty() && domains.iter().all(|domain| scope.domains.contains(domain));
         match &caller.rights {
             Some(rights) if !catalogue::covers_all(&scope) && !are_own => {
-                Err(outside(rights, reasons::not_opened(&"these histories")))
+                Err(outside(rights, reasons::not_opened_histories()))
             }
             _ => Ok(domains),
         }

@@ -49,8 +49,6 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Detects a manager that is suspended or disconnected on an idle event stream.
 const PING_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The beginning of the error when no manager gave a reason of its own.
-
 /// The managers of one cluster. Run [`Self::probe`] while the others are called: it finds the serving managers and the members.
 pub struct ManagerClient {
     configured: Vec<Arc<Manager>>,

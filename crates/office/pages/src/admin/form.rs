@@ -7,9 +7,10 @@ use api::server::base_path::BasePath;
 use askama::Template;
 use axum::response::IntoResponse;
 use http_api::json::PbxCheck;
+use reasons::ClauseCode;
 
 use super::link;
-use crate::visitor::{Answer, Fields, capitalised, explained, rendered};
+use crate::visitor::{Answer, Fields, capitalised, explained, rendered, sentence};
 
 pub struct Form {
     pub base: BasePath,
@@ -103,7 +104,13 @@ impl Form {
     }
 
     pub fn refused(typed: Fields, error: ApiError) -> Form {
-        Form { typed, problem: in_office_words(&explained(&error).1), error: Some(error), ..Form::noting("") }
+        let reason = error.reason_and_remedy();
+        let problem = if reason.has(ClauseCode::send_again) {
+            sentence(&reason.without_last(ClauseCode::send_again))
+        } else {
+            explained(&error).1
+        };
+        Form { typed, problem: in_office_words(&problem), error: Some(error), ..Form::noting("") }
     }
 
     /// Returns the link to another page about the same domain.
@@ -199,8 +206,7 @@ impl Outcome {
 
 /// Replaces the words of the API in a refusal. Typed values and the names of settings stand in quotes, and stay.
 fn in_office_words(text: &str) -> String {
-    const WORDS: [(&str, &str); 6] = [
-        (": correct the request and send it again", ""),
+    const WORDS: [(&str, &str); 5] = [
         ("ask the operator", "ask your provider"),
         ("The tenant ", "The company "),
         (" tenant ", " company "),
@@ -222,10 +228,8 @@ mod tests {
 
     #[test]
     fn a_refusal_has_the_words_of_an_office_and_keeps_what_was_typed() {
-        let error = ApiError::bad_request(
-            "tenant.test belongs to the tenant \"a tenant b\"",
-            "correct the request and send it again",
-        );
+        let error =
+            ApiError::bad_request("tenant.test belongs to the tenant \"a tenant b\"", reasons::send_again());
 
         let form = Form::refused(Fields::default(), error);
 
@@ -235,9 +239,13 @@ mod tests {
     #[test]
     fn a_suspended_company_is_referred_to_its_provider() {
         let refusal = catalogue::BadChange::suspended("a.test");
+        let of_catalogue = ApiError::forbidden(refusal.fault.clone(), refusal.remedy.clone());
+        let of_agent = ApiError::forbidden(refusal.reason(), reasons::ask_administrator());
 
-        let form = Form::refused(Fields::default(), ApiError::forbidden(refusal.fault, refusal.remedy));
+        for error in [of_catalogue, of_agent] {
+            let form = Form::refused(Fields::default(), error);
 
-        assert!(form.problem.contains("ask your provider"), "{}", form.problem);
+            assert_eq!(form.problem, "The service for a.test is suspended: ask your provider to resume it.");
+        }
     }
 }

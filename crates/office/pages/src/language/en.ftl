@@ -459,6 +459,7 @@ refusal-challenge = the password cannot be checked at present
 refusal-check-address = check the address
 refusal-ask-administrator = ask your administrator
 refusal-upgrade = this needs a finished upgrade of the servers
+refusal-no-majority = the server does not keep up, or does not reach the other servers
 refusal-no-leader = the servers take no changes at present; nothing was done
 refusal-restarting = the server is starting or stopping
 refusal-overloaded = the server is overloaded
