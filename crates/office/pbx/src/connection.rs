@@ -65,13 +65,6 @@ pub struct CallOrder {
 /// The group and the domain of a user who starts a call.
 type CallOrigin = (GroupId, String);
 
-/// Why [`try_control`] has failed.
-#[derive(Clone, Debug, PartialEq)]
-pub struct ControlFailure {
-    pub reason: String,
-    pub is_login_refused: bool,
-}
-
 /// What the task has not taken yet. Only the newest values wait, so a slow PBX delays no sender.
 #[derive(Default)]
 struct News {
@@ -104,7 +97,7 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
 
 /// Why there is no connection.
 #[derive(Debug, thiserror::Error)]
-enum Failure {
+pub enum ControlFailure {
     #[error(transparent)]
     Session(#[from] Loss),
     #[error("the connection failed: {0}")]
@@ -205,23 +198,14 @@ impl CheckedPbx {
         self.control.is_some()
     }
 
-    /// Returns whether the statuses of users change anything at the PBX.
-    pub fn follows_statuses(&self) -> bool {
-        self.control.as_ref().is_some_and(Control::follows_statuses)
-    }
-
-    pub fn writes_do_not_disturb(&self) -> bool {
-        self.control.as_ref().is_some_and(Control::writes_do_not_disturb)
-    }
-
     pub fn has_same_control(&self, other: &CheckedPbx) -> bool {
         self.control == other.control && self.label() == other.label()
     }
 }
 
-impl Failure {
-    fn is_login_refused(&self) -> bool {
-        matches!(self, Failure::Session(Loss::WrongAccount(_) | Loss::WrongPassword))
+impl ControlFailure {
+    pub fn is_login_refused(&self) -> bool {
+        matches!(self, ControlFailure::Session(Loss::WrongAccount(_) | Loss::WrongPassword))
     }
 }
 
@@ -234,8 +218,7 @@ impl Drop for ControlTask {
 impl<T: Send> Task<T> {
     async fn run(mut self, pbx: Arc<CheckedPbx>, all: Pbxs) {
         loop {
-            let connecting = connect(pbx.clone(), all.resolver.clone(), all.tls.clone());
-            let failure = match self.unconnected(connecting).await {
+            let failure = match self.unconnected(connect(&pbx, &all)).await {
                 Ok(socket) => self.converse(socket, &pbx, &all).await,
                 Err(failure) => failure,
             };
@@ -263,7 +246,12 @@ impl<T: Send> Task<T> {
         }
     }
 
-    async fn converse(&mut self, mut socket: Box<dyn Socket>, pbx: &Arc<CheckedPbx>, all: &Pbxs) -> Failure {
+    async fn converse(
+        &mut self,
+        mut socket: Box<dyn Socket>,
+        pbx: &Arc<CheckedPbx>,
+        all: &Pbxs,
+    ) -> ControlFailure {
         self.session.connect(self.now());
         let (mut buffer, mut read_at) = (vec![0; READ_BYTES], Clock::now());
         let mut granted = pin!(wait_for_rights(pbx, all));
@@ -271,7 +259,7 @@ impl<T: Send> Task<T> {
             let lacks_rights = self.session.missing_rights().is_some();
             let result = tokio::select! {
                 result = self.step(&mut socket, &mut buffer, &mut read_at) => result,
-                () = &mut granted, if lacks_rights => Err(Failure::NewRights),
+                () = &mut granted, if lacks_rights => Err(ControlFailure::NewRights),
             };
             if let Err(failure) = result {
                 return failure;
@@ -285,7 +273,7 @@ impl<T: Send> Task<T> {
         socket: &mut Box<dyn Socket>,
         buffer: &mut [u8],
         read_at: &mut Clock,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), ControlFailure> {
         self.session.handle_timeout(self.now())?;
         self.perform(socket).await?;
         if self.session.has_lamps_due() && (self.has_lease)() {
@@ -299,8 +287,8 @@ impl<T: Send> Task<T> {
             [self.session.has_lamps_due().then(|| now + LEASE_CHECK), is_paused.then(|| *read_at - second)];
         let wake_at = others.into_iter().flatten().chain(timeout).min().unwrap_or(now + second);
         tokio::select! {
-            length = socket.read(buffer), if !is_paused => {
-                let length = Some(length?).filter(|length| *length > 0).ok_or(Loss::Closed)?;
+            length = read(socket, buffer), if !is_paused => {
+                let length = length?;
                 let count = self.session.handle_bytes(&buffer[..length], self.now())?;
                 counter!(AMI_MESSAGES, "pbx" => self.label.clone(), "direction" => "received").increment(count as u64);
                 // Bytes that end no message count too.
@@ -354,13 +342,12 @@ impl<T: Send> Task<T> {
         }
     }
 
-    async fn perform(&mut self, socket: &mut (impl AsyncWrite + Unpin)) -> Result<(), Failure> {
+    async fn perform(&mut self, socket: &mut (impl AsyncWrite + Unpin)) -> Result<(), ControlFailure> {
         while let Some(output) = self.session.poll_output() {
             let event = match output {
                 SessionOutput::Send(text) => {
                     counter!(AMI_MESSAGES, "pbx" => self.label.clone(), "direction" => "sent").increment(1);
-                    let written = async { socket.write_all(text.as_bytes()).await.and(socket.flush().await) };
-                    timeout(SOCKET_TIME, written).await.map_err(std::io::Error::from)??;
+                    timeout(SOCKET_TIME, write(socket, &text)).await.map_err(std::io::Error::from)??;
                     continue;
                 }
                 SessionOutput::Called(id, result) => {
@@ -394,7 +381,7 @@ impl<T: Send> Task<T> {
         let _ = self.events.send((self.wrap)(event)).await;
     }
 
-    fn pause_after(&mut self, failure: &Failure) -> Duration {
+    fn pause_after(&mut self, failure: &ControlFailure) -> Duration {
         if failure.is_login_refused() {
             self.wrong_accounts = (self.wrong_accounts + 1).min(AFTER_WRONG_ACCOUNT.len());
             return Duration::from_secs(AFTER_WRONG_ACCOUNT[self.wrong_accounts - 1]);
@@ -415,7 +402,7 @@ async fn wait_for_rights(pbx: &Arc<CheckedPbx>, all: &Pbxs) {
         match try_control(pbx.clone(), PbxHosts::default(), all).await {
             Ok(_) => return,
             // Further failed log-ins could make the PBX ban this manager.
-            Err(failure) if failure.is_login_refused => std::future::pending::<()>().await,
+            Err(failure) if failure.is_login_refused() => std::future::pending::<()>().await,
             Err(_) => {}
         }
     }
@@ -427,8 +414,7 @@ pub async fn try_control(
     hosts: PbxHosts,
     all: &Pbxs,
 ) -> Result<Option<String>, ControlFailure> {
-    let failed = |reason: String| ControlFailure { reason, is_login_refused: false };
-    let mut session = pbx.control.as_ref().ok_or_else(|| failed(NO_CONTROL.to_owned()))?.session();
+    let mut session = control_of(&pbx)?.session();
     let now = Instant(0);
     // The warning about phones in other domains needs all domains of the entry, which only a running link has.
     let knows_all_domains = !pbx.has_several_domains();
@@ -436,35 +422,29 @@ pub async fn try_control(
     session.connect(now);
     let trial = async {
         let mut buffer = vec![0; READ_BYTES];
-        let mut socket = connect(pbx, all.resolver.clone(), all.tls.clone()).await?;
+        let mut socket = connect(&pbx, all).await?;
         while knows_all_domains || !session.is_ready() {
-            let length =
-                Some(socket.read(&mut buffer).await?).filter(|length| *length > 0).ok_or(Loss::Closed)?;
+            let length = read(&mut socket, &mut buffer).await?;
             session.handle_bytes(&buffer[..length], now)?;
             if let Some(warning) = session.missing_rights() {
-                return Err(Failure::MissingRights(warning.to_owned()));
+                return Err(ControlFailure::MissingRights(warning.to_owned()));
             }
             while let Some(output) = session.poll_output() {
                 match output {
-                    SessionOutput::Send(text) => {
-                        socket.write_all(text.as_bytes()).await.and(socket.flush().await)?
-                    }
+                    SessionOutput::Send(text) => write(&mut socket, &text).await?,
                     SessionOutput::Listed { warning, .. } => return Ok(warning),
                     _ => {}
                 }
             }
         }
-        Ok::<_, Failure>(None)
+        Ok(None)
     };
     let result = timeout(TRIAL_TIME, trial).await;
     match result {
-        Ok(Ok(warning)) => Ok(warning),
-        Ok(Err(failure)) => {
-            Err(ControlFailure { reason: failure.to_string(), is_login_refused: failure.is_login_refused() })
-        }
+        Ok(result) => result,
         // Counting many mailboxes takes longer.
         Err(_) if session.is_ready() => Ok(None),
-        Err(_) => Err(failed(
+        Err(_) => Err(ControlFailure::Unreachable(
             "the PBX has not answered in time; check the address, the port and the firewall".to_owned(),
         )),
     }
@@ -503,23 +483,19 @@ async fn list_by(
         };
         let mut listing = listing(settings);
         let mut buffer = vec![0; READ_BYTES];
-        let mut socket = connect(pbx, all.resolver.clone(), all.tls.clone()).await?;
+        let mut socket = connect(&pbx, all).await?;
         loop {
-            let length =
-                Some(socket.read(&mut buffer).await?).filter(|length| *length > 0).ok_or(Loss::Closed)?;
+            let length = read(&mut socket, &mut buffer).await?;
             if let Some(names) = listing.handle_bytes(&buffer[..length])? {
                 return Ok(names);
             }
-            socket
-                .write_all(listing.poll_output().unwrap_or_default().as_bytes())
-                .await
-                .and(socket.flush().await)?;
+            write(&mut socket, &listing.poll_output().unwrap_or_default()).await?;
         }
     };
     let listed = timeout(LISTING_TIME, list)
         .await
         .map_err(|_| format!("it took more than {} s", LISTING_TIME.as_secs()))?;
-    listed.map_err(|failure: Failure| failure.to_string())
+    listed.map_err(|failure: ControlFailure| failure.to_string())
 }
 
 /// Returns the users of the entry's own domain from the first list of a session, which has no names.
@@ -528,23 +504,20 @@ async fn list_users(
     mut session: Box<dyn ControlSession>,
     hosts: PbxHosts,
     all: &Pbxs,
-) -> Result<ListedExtensions, Failure> {
+) -> Result<ListedExtensions, ControlFailure> {
     let now = Instant(0);
     session.set_hosts(hosts, now);
     session.connect(now);
-    let mut socket = connect(pbx, all.resolver.clone(), all.tls.clone()).await?;
+    let mut socket = connect(&pbx, all).await?;
     let mut buffer = vec![0; READ_BYTES];
     let mut listed = ListedExtensions::default();
     let mut with_phones = BTreeMap::new();
     loop {
-        let length =
-            Some(socket.read(&mut buffer).await?).filter(|length| *length > 0).ok_or(Loss::Closed)?;
+        let length = read(&mut socket, &mut buffer).await?;
         session.handle_bytes(&buffer[..length], now)?;
         while let Some(output) = session.poll_output() {
             match output {
-                SessionOutput::Send(text) => {
-                    socket.write_all(text.as_bytes()).await.and(socket.flush().await)?
-                }
+                SessionOutput::Send(text) => write(&mut socket, &text).await?,
                 SessionOutput::Users { users, .. } => {
                     listed.names.extend(users.iter().map(|user| (user.user().into_owned(), String::new())));
                 }
@@ -576,19 +549,15 @@ async fn list_users(
 }
 
 /// Looks the host up for each connection, and connects to the checked addresses.
-async fn connect(
-    pbx: Arc<CheckedPbx>,
-    resolver: crate::Resolver,
-    tls: Option<Arc<tls::ExternalTls>>,
-) -> Result<Box<dyn Socket>, Failure> {
-    let control = pbx.control.as_ref().ok_or_else(|| Failure::Unreachable(NO_CONTROL.to_owned()))?;
-    let found = resolver.resolve(&control.server, pbx.guard.as_ref()).await;
+async fn connect(pbx: &CheckedPbx, all: &Pbxs) -> Result<Box<dyn Socket>, ControlFailure> {
+    let control = control_of(pbx)?;
+    let found = all.resolver.resolve(&control.server, pbx.guard.as_ref()).await;
     let mut problem = found.problem;
     for server in found.servers.iter().take(MAX_ADDRESSES) {
         let opened = timeout(SOCKET_TIME, async {
             let socket = TcpStream::connect(server.address).await?;
             socket.set_nodelay(true)?;
-            Ok::<Box<dyn Socket>, std::io::Error>(match (control.server.over_tls(), &tls) {
+            Ok::<Box<dyn Socket>, std::io::Error>(match (control.server.over_tls(), &all.tls) {
                 (false, _) => Box::new(socket),
                 (true, Some(tls)) => Box::new(tls.open(socket, &server.host, Protocol::Sip).await?),
                 (true, None) => {
@@ -605,5 +574,19 @@ async fn connect(
             }
         }
     }
-    Err(Failure::Unreachable(problem.unwrap_or_default()))
+    Err(ControlFailure::Unreachable(problem.unwrap_or_default()))
+}
+
+fn control_of(pbx: &CheckedPbx) -> Result<&Control, ControlFailure> {
+    pbx.control.as_ref().ok_or_else(|| ControlFailure::Unreachable(NO_CONTROL.to_owned()))
+}
+
+/// Returns the number of bytes read. The end of the stream is an error.
+async fn read(socket: &mut Box<dyn Socket>, buffer: &mut [u8]) -> Result<usize, ControlFailure> {
+    let length = socket.read(buffer).await?;
+    if length == 0 { Err(Loss::Closed.into()) } else { Ok(length) }
+}
+
+async fn write(socket: &mut (impl AsyncWrite + Unpin), text: &str) -> std::io::Result<()> {
+    socket.write_all(text.as_bytes()).await.and(socket.flush().await)
 }

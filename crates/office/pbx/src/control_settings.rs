@@ -15,6 +15,7 @@ use presence::status::Status;
 use proxy::upstream::locate::Destination;
 use serde::{Deserialize, Serialize};
 
+use crate::checked::CheckedPbx;
 use crate::values::{BadPbx, PbxLimits, account, guarded, invalid, is_host};
 
 /// A control link with valid settings.
@@ -165,9 +166,12 @@ impl Control {
             ControlProtocol::EventSocket(settings) => Box::new(SwitchSession::new(settings.clone())),
         }
     }
+}
 
+impl CheckedPbx {
     pub fn writes_do_not_disturb(&self) -> bool {
-        match &self.protocol {
+        let Some(control) = &self.control else { return false };
+        match &control.protocol {
             ControlProtocol::Ami(settings) => settings.lamps.as_ref().is_some_and(|lamps| {
                 lamps.device.is_some() && lamps.statuses.contains(&Status::DoNotDisturb)
             }),
@@ -175,8 +179,10 @@ impl Control {
         }
     }
 
+    /// Returns whether the statuses of users change anything at the PBX.
     pub fn follows_statuses(&self) -> bool {
-        match &self.protocol {
+        let Some(control) = &self.control else { return false };
+        match &control.protocol {
             ControlProtocol::Ami(settings) => settings.follows_statuses(),
             ControlProtocol::EventSocket(settings) => !settings.lamps.is_empty(),
         }

@@ -213,11 +213,11 @@ impl PbxChecker {
         let tried =
             timeout_at(deadline, pbx::try_control(pbx.clone(), hosts, &api.integrations.pbx_settings()))
                 .await;
-        if !matches!(&tried, Ok(Err(failure)) if failure.is_login_refused) {
+        if !matches!(&tried, Ok(Err(failure)) if failure.is_login_refused()) {
             self.failed_logins.lock().refund(&name);
         }
         Some(match tried {
-            Ok(result) => result.map_err(|failure| failure.reason),
+            Ok(result) => result.map_err(|failure| failure.to_string()),
             Err(_) => {
                 Err("the PBX does not answer in time; check that its firewall admits the managers".to_owned())
             }
