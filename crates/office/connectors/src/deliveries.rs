@@ -48,7 +48,6 @@ pub struct Deliveries {
     refusals: Refusals,
     outcomes: Outcomes,
     last_failure: Option<String>,
-    last_delivery: Option<Instant>,
     next_number: u64,
     counts: DeliveryCounts,
 }
@@ -134,7 +133,6 @@ pub struct Description {
     pub outcomes: Outcomes,
     /// The reason of the last failure, if no delivery succeeded since.
     pub last_failure: Option<String>,
-    pub last_delivery: Option<Instant>,
 }
 
 /// A place in the order of deliveries.
@@ -200,7 +198,6 @@ impl Deliveries {
             refusals: Refusals::default(),
             outcomes: Outcomes::default(),
             last_failure: None,
-            last_delivery: None,
             next_number: 0,
             counts: DeliveryCounts::default(),
         }
@@ -315,7 +312,6 @@ impl Deliveries {
             DeliveryResult::Delivered { renew } => {
                 self.refusals = Refusals::default();
                 self.last_failure = None;
-                self.last_delivery = Some(now);
                 self.counts.renewed += u64::from(is_renewal);
                 self.counts.delivered += u64::from(!is_renewal);
                 if let (Next::Same, Some(renew)) = (&next, renew) {
@@ -400,7 +396,6 @@ impl Deliveries {
             is_refused: self.refusals.is_backing_off(),
             outcomes: self.outcomes.clone(),
             last_failure: self.last_failure.clone(),
-            last_delivery: self.last_delivery,
         }
     }
 

@@ -30,6 +30,7 @@ use futures_util::future::BoxFuture;
 use pbx::Pbxs;
 use placement::SlotTable;
 use proto::v1::{Health, Work};
+use rpc::v1::pbx_links_server::PbxLinksServer;
 use rpc::v1::people_server::People;
 use runtime::Phase;
 use sip::Secret;
@@ -74,7 +75,7 @@ impl ManagerOffice {
         let link = OfficeLink::new(manager.link());
         let state_key = manager.config().session_key().derive("login");
         Arc::new(ManagerOffice {
-            services: OfficeServices::new(&link, config.connectors.issuers(), state_key),
+            services: OfficeServices::new(&link, state_key),
             pbx_links: PbxLinksService::default(),
             sent_by: manager.config().node.sip.clone(),
             secret: manager.config().secret.clone(),
@@ -113,7 +114,7 @@ impl ManagerOffice {
 
 impl Office for ManagerOffice {
     fn add_services(&self, routes: Routes) -> Routes {
-        self.pbx_links.add_to(self.services.add_to(routes))
+        self.services.add_to(routes).add_service(PbxLinksServer::new(self.pbx_links.clone()))
     }
 
     fn start(&self, manager: Arc<MemberApi>, background: &Phase, links: &Phase) {
@@ -125,7 +126,14 @@ impl Office for ManagerOffice {
         let pbx_client = PbxClient::new(manager.dispatchers.clone(), self.sent_by.clone(), &self.secret);
         let auth = manager.auth.clone();
         let link = &self.link;
-        link.open(OfficeApi::new(manager, integrations.clone(), pbx_client, self.pbx_links.clone()));
+        link.open(OfficeApi {
+            manager,
+            integrations: integrations.clone(),
+            issuer_health: Default::default(),
+            failed_logins: Default::default(),
+            pbx_client,
+            pbx_links: self.pbx_links.clone(),
+        });
 
         links.spawn("reloads of PBXs", integrations.clone().follow_settings(reloads));
         links.spawn("end of the hold", integrations.start_after_hold());

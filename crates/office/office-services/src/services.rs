@@ -8,7 +8,6 @@ mod usage;
 
 use std::sync::Arc;
 
-use ::connectors::guard::GuardedClient;
 use rpc::v1::connectors_server::ConnectorsServer;
 use rpc::v1::logins_server::LoginsServer;
 use rpc::v1::pbxs_server::PbxsServer;
@@ -38,16 +37,15 @@ pub struct OfficeServices {
 }
 
 impl OfficeServices {
-    /// `issuers` is the client for OpenID providers, and `state_key` encrypts what a browser carries during a log-in there.
-    pub fn new(link: &OfficeLink, issuers: Option<&GuardedClient>, state_key: Secret) -> OfficeServices {
+    /// `state_key` encrypts what a browser carries during a log-in at an OpenID provider.
+    pub fn new(link: &OfficeLink, state_key: Secret) -> OfficeServices {
         OfficeServices {
             people: PeopleService {
                 link: link.clone(),
-                issuers: issuers.cloned(),
                 imports: Arc::new(Semaphore::new(IMPORTS)),
                 import_locks: (0..IMPORT_LOCKS).map(|_| Arc::default()).collect(),
             },
-            logins: LoginsService { link: link.clone(), issuers: issuers.cloned(), state_key },
+            logins: LoginsService { link: link.clone(), state_key },
             link: link.clone(),
         }
     }

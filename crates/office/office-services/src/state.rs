@@ -23,7 +23,7 @@ pub struct OfficeLink {
 
 /// The parts that exist once the manager is a member.
 pub struct OfficeApi {
-    manager: Arc<MemberApi>,
+    pub manager: Arc<MemberApi>,
     pub integrations: Integrations,
     pub issuer_health: Mutex<logins::IssuerHealth>,
     pub failed_logins: Mutex<logins::FailedLogins>,
@@ -51,24 +51,6 @@ impl OfficeLink {
         request: impl FnOnce(oneshot::Sender<T>) -> JobRequest,
     ) -> Result<T, Status> {
         self.manager.ask(group, |reply| request(reply).into()).await
-    }
-}
-
-impl OfficeApi {
-    pub fn new(
-        manager: Arc<MemberApi>,
-        integrations: Integrations,
-        pbx_client: PbxClient,
-        pbx_links: PbxLinksService,
-    ) -> OfficeApi {
-        OfficeApi {
-            manager,
-            integrations,
-            issuer_health: Mutex::default(),
-            failed_logins: Mutex::default(),
-            pbx_client,
-            pbx_links,
-        }
     }
 }
 

@@ -19,7 +19,7 @@ pub struct Outcomes {
     pub is_failing: bool,
     /// Why single states were not delivered while others were, with the last time.
     passed_over: BTreeMap<String, Instant>,
-    has_delivered: bool,
+    pub last_delivery: Option<Instant>,
 }
 
 impl Outcomes {
@@ -27,11 +27,13 @@ impl Outcomes {
     /// refused this state before.
     pub(super) fn record(&mut self, result: &DeliveryResult, is_repeat: bool, now: Instant) {
         self.passed_over.retain(|_, last| now - *last < SHOWN);
-        let works = self.has_delivered && !self.is_failing;
+        let works = self.last_delivery.is_some() && !self.is_failing;
         match result {
-            DeliveryResult::Delivered { .. } => (self.has_delivered, self.is_failing) = (true, false),
+            DeliveryResult::Delivered { .. } => (self.last_delivery, self.is_failing) = (Some(now), false),
             DeliveryResult::Postponed { .. } => {}
-            DeliveryResult::Rejected { reason } if self.has_delivered => self.pass_over(reason, now),
+            DeliveryResult::Rejected { reason } if self.last_delivery.is_some() => {
+                self.pass_over(reason, now)
+            }
             DeliveryResult::Refused { reason, .. } if works && is_repeat => self.pass_over(reason, now),
             // The time stays, so that a later delivery in another group ends the failure of the connector for good.
             DeliveryResult::Refused { reason, .. } if is_repeat && self.is_failing => {

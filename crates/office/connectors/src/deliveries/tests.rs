@@ -299,7 +299,7 @@ fn a_postponed_state_is_due_again_and_ends_no_outage() {
     finish(&mut deliveries, "a", DeliveryResult::Postponed { wait: 4 * SECOND }, at(1));
 
     let description = deliveries.describe(at(1));
-    assert!(description.paused.is_some() && description.last_delivery.is_none());
+    assert!(description.paused.is_some() && description.outcomes.last_delivery.is_none());
     assert!(due(&mut deliveries, at(4)).is_empty());
     assert_eq!(due(&mut deliveries, at(5)), ["a1"]);
 }

@@ -118,9 +118,9 @@ impl ConnectorLink {
     /// Returns the deliveries of each running connector.
     pub fn delivered(&self) -> BTreeMap<String, Delivered> {
         let delivered = |running: &Running| {
-            let Description { waiting, in_progress, last_delivery, last_failure, outcomes, .. } =
+            let Description { waiting, in_progress, last_failure, outcomes, .. } =
                 running.description.borrow().clone();
-            let last = last_delivery.map_or(Timestamp(0), |at| Timestamp(at.0));
+            let last = outcomes.last_delivery.map_or(Timestamp(0), |at| Timestamp(at.0));
             let mut delivered = Delivered {
                 waiting: running.in_agent + running.queued() + waiting + in_progress,
                 last,
@@ -220,29 +220,16 @@ fn health(outcomes: &Outcomes, last_delivery: Timestamp) -> Health {
 }
 
 fn state(report: ConnectorReport) -> ReportedState {
-    let ConnectorReport {
-        presentity,
-        name,
-        email,
-        former_emails,
-        status,
-        note,
-        calls,
-        position,
-        at,
-        origin,
-        ..
-    } = report;
     ReportedState {
-        presentity: presentity.uri(),
-        name,
-        email,
-        former_emails,
-        status,
-        note,
-        calls,
-        position: position.to_string(),
-        at,
-        origin,
+        presentity: report.presentity.uri(),
+        name: report.name,
+        email: report.email,
+        former_emails: report.former_emails,
+        status: report.status,
+        note: report.note,
+        calls: report.calls,
+        position: report.position.to_string(),
+        at: report.at,
+        origin: report.origin,
     }
 }

@@ -34,8 +34,6 @@ type Answer<T> = Result<Response<T>, Status>;
 #[derive(Clone)]
 pub struct LoginsService {
     pub(super) link: OfficeLink,
-    /// The client for OpenID providers; `None` if this system trusts no CA.
-    pub(super) issuers: Option<GuardedClient>,
     /// Encrypts the state of a log-in. It differs from the key of sessions, so that the proof of a session never opens as such a state.
     pub(super) state_key: Secret,
 }
@@ -170,7 +168,8 @@ impl LoginsService {
 
     fn issuers(&self) -> Result<&GuardedClient, Status> {
         let reason = "this manager cannot connect to other servers; its log has the reason";
-        self.issuers.as_ref().ok_or_else(|| status(LoginRefusal::Provider(reason.into())))
+        let client = self.link.api()?.integrations.connector_settings.issuers();
+        client.ok_or_else(|| status(LoginRefusal::Provider(reason.into())))
     }
 
     /// Stores a person and removes the invitation in one command, so that of two uses of an invitation one is refused.

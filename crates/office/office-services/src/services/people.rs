@@ -12,7 +12,6 @@ mod tenants;
 
 use std::sync::Arc;
 
-use connectors::guard::GuardedClient;
 use proto::v1::{self, AuditEntry, CatalogueVersion, ConnectorRights};
 use rpc::ReplyStream;
 use rpc::v1::people_server::People;
@@ -30,8 +29,6 @@ type Answer<T> = Result<Response<T>, Status>;
 #[derive(Clone)]
 pub struct PeopleService {
     pub(super) link: OfficeLink,
-    /// The client for OpenID providers; `None` if this system trusts no CA.
-    pub(super) issuers: Option<GuardedClient>,
     /// Limits the imports at a time.
     pub(super) imports: Arc<Semaphore>,
     /// By the hash of a tenant's name.
@@ -96,7 +93,7 @@ impl People for PeopleService {
 
     async fn set_tenant(&self, request: Request<v1::SetTenantRequest>) -> Answer<CatalogueVersion> {
         let write = checked_write(&self.link, &request)?;
-        let version = tenants::set(self, &write, request.get_ref()).await?;
+        let version = tenants::set(&self.link, &write, request.get_ref()).await?;
         Ok(Response::new(CatalogueVersion { version }))
     }
 
@@ -175,6 +172,6 @@ impl People for PeopleService {
     }
 
     async fn audit(&self, request: Request<v1::AuditRequest>) -> Answer<ReplyStream<v1::AuditPiece>> {
-        audit_log::read(self, request.into_inner()).await.map(Response::new)
+        audit_log::read(&self.link, request.into_inner()).await.map(Response::new)
     }
 }

@@ -9,12 +9,11 @@ use parking_lot::Mutex;
 use placement::{NodeId, Topology, timeouts};
 use proto::v1;
 use proto::v1::to_pbx_hub::Kind;
-use rpc::v1::pbx_links_server::{PbxLinks, PbxLinksServer};
+use rpc::v1::pbx_links_server::PbxLinks;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 use tracing::info;
 
@@ -100,10 +99,6 @@ impl PbxHubs {
 }
 
 impl PbxLinksService {
-    pub fn add_to(&self, routes: Routes) -> Routes {
-        routes.add_service(PbxLinksServer::new(self.clone()))
-    }
-
     /// Returns the hub if this manager holds it.
     pub fn held(&self) -> Option<Hub> {
         self.0.lock().as_ref().map(|(_, hub)| hub.clone())

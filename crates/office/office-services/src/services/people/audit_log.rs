@@ -14,14 +14,13 @@ use subscription_manager::office::{DriverInput, span};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-use super::PeopleService;
+use crate::state::OfficeLink;
 
 /// The lines of one piece.
 const PIECE: usize = 1_000;
 const INCOMPLETE: &str = "some presence servers do not answer, so the latest entries may be missing";
 
-pub async fn read(service: &PeopleService, request: AuditRequest) -> Result<ReplyStream<AuditPiece>, Status> {
-    let link = &service.link;
+pub async fn read(link: &OfficeLink, request: AuditRequest) -> Result<ReplyStream<AuditPiece>, Status> {
     let api = link.api()?;
     let reader = link.api()?.kept_history()?;
     let place = reader.reserve()?;

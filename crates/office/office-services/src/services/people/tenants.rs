@@ -11,8 +11,7 @@ use subscription_manager::office::{full, refusal};
 use tokio::time::timeout;
 use tonic::Status;
 
-use super::PeopleService;
-use crate::state::OfficeLink;
+use crate::state::{OfficeApi, OfficeLink};
 use crate::writes::conditions::check_revision;
 use crate::writes::tenants;
 
@@ -32,12 +31,7 @@ pub fn find(link: &OfficeLink, rights: &v1::ConnectorRights) -> Result<v1::Found
 }
 
 /// Returns the version of the catalogue with the change.
-pub async fn set(
-    service: &PeopleService,
-    write: &Write,
-    request: &v1::SetTenantRequest,
-) -> Result<u64, Status> {
-    let link = &service.link;
+pub async fn set(link: &OfficeLink, write: &Write, request: &v1::SetTenantRequest) -> Result<u64, Status> {
     let api = link.api()?;
     let tenancy = link.catalogue().newest().await?;
     for domain in tenancy.released_by(&tenancy.change_tenant(request).map_err(refusal)?) {
@@ -66,7 +60,7 @@ pub async fn set(
                 return Err(full("tenants", api.limits().tenants));
             }
             if let Some(issuer) = tenant.issuer.as_ref().filter(|_| request.issuer.is_some()) {
-                check_issuer(service, issuer)?;
+                check_issuer(api, issuer)?;
             }
         }
         let entry = of_tenant(&write.audit_entry(), tenancy, request, &change);
@@ -116,8 +110,8 @@ async fn check_empty(link: &OfficeLink, domain: &str) -> Result<(), Status> {
     )))
 }
 
-fn check_issuer(service: &PeopleService, issuer: &v1::Issuer) -> Result<(), Status> {
-    let Some(client) = &service.issuers else { return Ok(()) };
+fn check_issuer(api: &OfficeApi, issuer: &v1::Issuer) -> Result<(), Status> {
+    let Some(client) = api.integrations.connector_settings.issuers() else { return Ok(()) };
     client.guard().check_url(&issuer.url).map(drop).map_err(|bad| {
         refusal(BadChangeKind::Invalid.because(
             format!("the issuer cannot be used: {bad}"),
