@@ -3,6 +3,7 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
+use futures_util::future::join_all;
 use parking_lot::Mutex;
 use placement::GroupId;
 use subscription_manager::office::{ApiLink, MemberApi, OnceJoined};
@@ -42,6 +43,13 @@ impl OfficeLink {
 
     pub fn api(&self) -> Result<&OfficeApi, Status> {
         self.api.get()
+    }
+
+    /// Asks the office's part of each driver. Returns the answers of the drivers that still run.
+    pub async fn ask_all_jobs<T>(&self, request: fn(oneshot::Sender<T>) -> JobRequest) -> Vec<T> {
+        let groups = self.api().map(|api| api.demux.ids()).unwrap_or_default();
+        let answers = join_all(groups.into_iter().map(|group| self.ask_jobs(group, request))).await;
+        answers.into_iter().flatten().collect()
     }
 
     /// Asks the office's part of the driver of a group.

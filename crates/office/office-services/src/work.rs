@@ -1,6 +1,5 @@
 //! The health of the office's work in the background: the supply of people, connectors, PBXs and OpenID providers.
 
-use futures_util::future::join_all;
 use proto::v1::{Health, Work};
 use subscription_manager::office::{WorkKind, failing};
 
@@ -27,9 +26,8 @@ pub fn issuers(api: &OfficeApi) -> Vec<Work> {
 }
 
 async fn connectors(link: &OfficeLink, api: &OfficeApi) -> Vec<Work> {
-    let groups =
-        join_all(api.demux.ids().into_iter().map(|group| link.ask_jobs(group, JobRequest::Deliveries))).await;
-    let running = groups.into_iter().flatten().flatten().map(|(name, delivered)| (name, delivered.health));
+    let groups = link.ask_all_jobs(JobRequest::Deliveries).await;
+    let running = groups.into_iter().flatten().map(|(name, delivered)| (name, delivered.health));
     let entries = api.integrations.entries();
     let stored = entries.connectors.stored.iter();
     let stopped =
@@ -42,9 +40,7 @@ async fn connectors(link: &OfficeLink, api: &OfficeApi) -> Vec<Work> {
 }
 
 async fn pbxs(link: &OfficeLink, api: &OfficeApi) -> Vec<Work> {
-    let groups =
-        join_all(api.demux.ids().into_iter().map(|group| link.ask_jobs(group, JobRequest::PbxHealth))).await;
-    let groups: Vec<_> = groups.into_iter().flatten().collect();
+    let groups = link.ask_all_jobs(JobRequest::PbxHealth).await;
     let entries = api.integrations.entries();
     let of_domain = entries.pbxs.iter().map(|(domain, entry)| {
         let mut health = entry.runnable.clone().err().map(failing).unwrap_or_default();

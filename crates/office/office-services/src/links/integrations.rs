@@ -248,8 +248,7 @@ impl Integrations {
             if entries.pbxs.in_settings.contains_key(domain) {
                 continue;
             }
-            let runnable = Ok(self.locate(pbx.clone()));
-            entries.pbxs.in_settings.insert(domain.clone(), Integration { document: Bytes::new(), runnable });
+            entries.pbxs.in_settings.insert(domain.clone(), in_settings(self.locate(pbx.clone())));
         }
     }
 

@@ -345,7 +345,7 @@ impl PbxLink {
         for (domain, _) in self.used.extract_if(.., |domain, _| entries.located(domain).is_none()) {
             inputs.push(JobInput::SetPbx { domain, pbx: None });
         }
-        for pbx in entries.pbxs.iter().filter_map(|(_, entry)| entry.runnable.as_ref().ok()) {
+        for pbx in entries.usable_pbxs() {
             let Some(resolved) = &pbx.resolved else { continue };
             for domain in pbx.domains.iter() {
                 let before = self.used.remove(domain);

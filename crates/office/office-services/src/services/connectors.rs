@@ -6,7 +6,6 @@ use bytes::Bytes;
 use connectors::guard::Forbidden;
 use connectors::{Author, BadConnectors, BadRequest, BadSettings, ConnectorSettings, Flaw, StoredConnector};
 use document_kinds::DocumentKind;
-use futures_util::future::join_all;
 use metrics::counter;
 use proto::v1::{
     Connector, ConnectorList, ConnectorRemoved, ConnectorRights, ListConnectorsRequest,
@@ -33,9 +32,7 @@ impl Connectors for ConnectorsService {
         let api = self.link.api()?;
         let mut delivered = BTreeMap::new();
         catch_up_integrations(&self.link).await?;
-        let groups =
-            api.demux.ids().into_iter().map(|group| self.link.ask_jobs(group, JobRequest::Deliveries));
-        for (name, of_group) in join_all(groups).await.into_iter().flatten().flatten() {
+        for (name, of_group) in self.link.ask_all_jobs(JobRequest::Deliveries).await.into_iter().flatten() {
             add(delivered.entry(name).or_default(), of_group);
         }
         let mut connectors = listed(&api.integrations, &rights, &delivered);

@@ -9,7 +9,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use control_link::{CallKind, CallRefusal};
 use document_kinds::DocumentKind;
-use futures_util::future::join_all;
 use metrics::counter;
 use pbx::{BadPbx, CallOrder, CheckedPbx, PbxAuthor, PbxSettings, StoredPbx};
 use presence_agent::api::BoardReader;
@@ -50,11 +49,7 @@ impl Pbxs for PbxsService {
         let rights = rights.unwrap_or_default();
         let only = (!domain.is_empty()).then(|| opened(&rights, &domain)).transpose()?;
         catch_up_integrations(&self.link).await?;
-        let groups = join_all(
-            api.demux.ids().into_iter().map(|group| self.link.ask_jobs(group, JobRequest::PbxHealth)),
-        )
-        .await;
-        let groups: Vec<_> = groups.into_iter().flatten().collect();
+        let groups = self.link.ask_all_jobs(JobRequest::PbxHealth).await;
         let unvouched =
             if wants_unvouched { self.unvouched.of(&self.link, api, &rights).await } else { Vec::new() };
         let entries = api.integrations.entries();

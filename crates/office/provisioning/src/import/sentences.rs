@@ -111,6 +111,6 @@ fn shared_key(row: &Row, person: &Person) -> String {
     }
 }
 
-fn user_of(address: &str) -> &str {
+pub(super) fn user_of(address: &str) -> &str {
     address.rsplit_once('@').unwrap_or_default().0
 }

@@ -225,7 +225,7 @@ impl HubTask {
     fn follow_accounts(&mut self, entries: &IntegrationEntries) {
         let mut servers: BTreeMap<_, _> =
             self.budgets.keys().map(|server| (*server, BTreeMap::new())).collect();
-        for pbx in entries.pbxs.iter().filter_map(|(_, entry)| entry.runnable.as_ref().ok()) {
+        for pbx in entries.usable_pbxs() {
             let Some(account) = &pbx.checked.account else { continue };
             let addresses =
                 pbx.resolved.iter().flat_map(|resolved| &resolved.servers).map(|server| server.address.ip());

@@ -68,11 +68,6 @@ pub async fn search(link: &OfficeLink, api: &OfficeApi, domains: Vec<String>, de
 
 fn vouching_domains(api: &OfficeApi) -> Vec<String> {
     let entries = api.integrations.entries();
-    let mut domains = Vec::new();
-    for (_, entry) in entries.pbxs.iter() {
-        if entry.runnable.as_ref().is_ok_and(|located| located.checked.settings.vouches) {
-            domains.extend(entry.domains().cloned());
-        }
-    }
-    domains
+    let vouching = entries.usable_pbxs().filter(|pbx| pbx.checked.settings.vouches);
+    vouching.flat_map(|pbx| pbx.domains.iter().cloned()).collect()
 }

@@ -10,6 +10,7 @@ use proto::v1::Person;
 use super::Matcher;
 use crate::import::comparison::is_short_for;
 use crate::import::rows::{Match, MatchedBy, Outcome, Row, VOICEMAIL};
+use crate::import::sentences::user_of;
 use crate::import::{ImportPlan, MIN_TRUNK_DIGITS, RowSource, extensions_in, limited};
 
 /// So many rows show the system of a list's ids.
@@ -280,10 +281,6 @@ impl Matcher<'_> {
             fits && !row.has_other_id(person) && !row.has_other_mail(person)
         })
     }
-}
-
-fn user_of(address: &str) -> &str {
-    address.rsplit_once('@').unwrap_or_default().0
 }
 
 fn guessed(row: &Row) -> Option<&str> {
