@@ -34,7 +34,7 @@ pub struct NetworkAccess {
     pub proxy: Option<ProxyRules>,
 }
 
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 struct Clients {
     /// For connectors of operators, who have permitted some inner networks for them.
     operators: GuardedClient,
@@ -115,12 +115,6 @@ impl Connectors {
         if let Some(clients) = self.clients {
             clients.tls.keep_fresh().await;
         }
-    }
-}
-
-impl std::fmt::Debug for Clients {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Clients")
     }
 }
 

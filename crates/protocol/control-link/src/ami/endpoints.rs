@@ -8,6 +8,7 @@ use super::message::{Action, AmiMessage};
 use crate::names::is_name;
 
 /// Add the names, call [`Self::begin`], and then send each [`Self::poll_action`] and pass in each response, until there is a result.
+#[derive(Default)]
 pub(super) struct EndpointReading {
     max_names: usize,
     endpoints: BTreeMap<String, Settings>,
@@ -65,15 +66,7 @@ const MAX_OPEN: usize = 64;
 
 impl EndpointReading {
     pub fn new(max_names: usize) -> EndpointReading {
-        EndpointReading {
-            max_names,
-            endpoints: BTreeMap::new(),
-            extensions: Vec::new(),
-            contexts: BTreeMap::new(),
-            protocols: BTreeMap::new(),
-            unasked: VecDeque::new(),
-            open: VecDeque::new(),
-        }
+        EndpointReading { max_names, ..EndpointReading::default() }
     }
 
     /// Ignores a name that could change the meaning of a function.

@@ -3,7 +3,7 @@
 use crate::names::decoded;
 
 /// Splits the bytes of a connection into messages. Its memory is limited by the longest message and the last [`Self::push`].
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct AmiFramer {
     buffer: Vec<u8>,
     /// Where the next message begins, and up to where its end was searched.
@@ -29,7 +29,7 @@ pub(crate) struct Action(String);
 
 impl AmiFramer {
     pub fn new(max_message: usize) -> AmiFramer {
-        AmiFramer { buffer: Vec::new(), start: 0, searched: 0, line: 0, is_oversize: false, max_message }
+        AmiFramer { max_message, ..AmiFramer::default() }
     }
 
     pub fn push(&mut self, bytes: &[u8]) {

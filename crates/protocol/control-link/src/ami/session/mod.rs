@@ -38,6 +38,7 @@ pub struct AmiSession {
     outputs: VecDeque<SessionOutput>,
 }
 
+#[derive(Default)]
 struct Connection {
     /// The number of bytes of [`GREETING`] that have arrived.
     greeted: usize,
@@ -132,24 +133,11 @@ impl ControlSession for AmiSession {
 
     fn connect(&mut self, now: Instant) {
         self.connection = Some(Connection {
-            greeted: 0,
             framer: AmiFramer::new(self.settings.max_message),
-            extensions: Extensions::default(),
-            open: BTreeMap::new(),
-            waiting: VecDeque::new(),
             answer_by: now + ANSWER_TIME,
             ping_at: now + ANSWER_TIME,
-            list_at: None,
-            lists: 0,
-            complete_lists: 0,
-            mailbox_lists: 0,
-            warning: None,
-            missing_rights: None,
             may_write_dnd: true,
-            has_events: false,
-            is_full: false,
-            has_missed_change: false,
-            last_call: None,
+            ..Connection::default()
         });
     }
 
