@@ -66,7 +66,8 @@ fn relay(criterion: &mut Criterion) {
     let parse = |bytes: &Bytes| Message::parse(bytes.clone(), &limits).expect("the text is SIP");
 
     let notify = Bytes::from(notify(&token.seal(&secret.derive("flow"))));
-    let deliver = || deliverer.request(&parse(&notify), None, &local).expect("its Route has a flow token");
+    let deliver =
+        || deliverer.request(&parse(&notify), None, &local, &|_| false).expect("its Route has a flow token");
     let response = ResponseWriter::new(&parse(&deliver().bytes), 200).finish();
     let return_response =
         || deliverer.response(&parse(&response), &local).expect("the proxy made its branch");

@@ -57,17 +57,9 @@ impl Deliverer {
 
     /// Returns the request as the phone gets it, and the phone's flow. `manager` has the address and the branch of the manager's Via if
     /// the phone must not see that Via. Otherwise the Via stays in the request.
+    ///
+    /// A request for a trusted proxy is sent from any listener if this dispatcher lacks the one in the flow token.
     pub fn request(
-        &self,
-        request: &Message,
-        manager: Option<(SocketAddr, &str)>,
-        local: &LocalAddresses,
-    ) -> Result<PhoneDelivery, ProxyRefusal> {
-        self.request_with_trust(request, manager, local, &|_| false)
-    }
-
-    /// Does the same, and sends to a trusted proxy from any listener if this dispatcher lacks the one in the flow token.
-    pub(crate) fn request_with_trust(
         &self,
         request: &Message,
         manager: Option<(SocketAddr, &str)>,

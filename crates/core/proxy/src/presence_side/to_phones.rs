@@ -29,7 +29,7 @@ impl PresenceSide {
     ) -> Result<(), ProxyRefusal> {
         let manager = hidden_manager(request, source);
         let is_trusted = |host| self.forwarder.is_trusted(host);
-        let delivery = self.deliverer.request_with_trust(request, manager, &self.local, &is_trusted)?;
+        let delivery = self.deliverer.request(request, manager, &self.local, &is_trusted)?;
         if request.method() == Method::Notify {
             if udp_flow(&delivery.to).is_some_and(|flow| !self.may_notify(flow)) {
                 self.probe_unproven(&delivery.to, now, network);

@@ -177,11 +177,6 @@ impl Proxy {
         self.pbxs.set_added_upstreams(added, &mut self.presence, now)
     }
 
-    /// Sets the servers of the first upstream.
-    pub fn set_servers(&mut self, servers: ServerList) {
-        self.set_servers_of(0, servers);
-    }
-
     /// Sets the servers of the upstream with this position; see [`ProxySettings::domain_upstreams`].
     pub fn set_servers_of(&mut self, upstream: usize, servers: ServerList) {
         self.pbxs.set_servers_of(upstream, servers, &mut self.presence);
@@ -202,11 +197,6 @@ impl Proxy {
     /// Limits wrong passwords unless the settings decide. Only the managers know whether that is the default of the cluster.
     pub fn limit_wrong_passwords_by_default(&mut self) {
         self.pbxs.limits_wrong_passwords_by_default = true;
-    }
-
-    /// Returns the position of an upstream with a server at this address.
-    pub fn upstream_at(&self, server: SocketAddr) -> Option<usize> {
-        self.pbxs.upstreams().at(server).first().copied()
     }
 
     /// Returns the positions of the upstreams that have a server with this address and port.

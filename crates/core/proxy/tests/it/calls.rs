@@ -105,7 +105,7 @@ fn a_call_takes_its_recorded_connection_then_one_of_the_same_trusted_proxy_at_th
             let trusted_peers = vec![edge(0).remote.ip().into()];
             let settings = ProxySettings { has_upstream: true, trusted_peers, ..ProxySettings::default() };
             let mut lab = Lab::new(number, settings);
-            lab.proxy.set_servers(servers(PBX));
+            lab.proxy.set_servers_of(0, servers(PBX));
             lab
         });
         let (register, _) = own.register(edge(recorded));
@@ -243,7 +243,7 @@ fn an_upstream_that_refuses_connections_is_silent() {
     let mut lab = Lab::with_upstream(1);
     let target = ServerAddress { transport: Transport::Tcp, address: PBX.parse().unwrap() };
     let servers = vec![Server::only(vec![target.address])];
-    lab.proxy.set_servers(ServerList::new(vec![Service { transport: target.transport, servers }]));
+    lab.proxy.set_servers_of(0, ServerList::new(vec![Service { transport: target.transport, servers }]));
 
     for now in (1..30).map(|second| Instant(second * 1_000)) {
         lab.proxy.handle_timeout(now, &mut lab.sent);
@@ -510,7 +510,7 @@ impl Lab {
 
     fn with_upstream(number: u8) -> Lab {
         let mut lab = Lab::new(number, ProxySettings { has_upstream: true, ..ProxySettings::default() });
-        lab.proxy.set_servers(servers(PBX));
+        lab.proxy.set_servers_of(0, servers(PBX));
         lab
     }
 

@@ -393,7 +393,7 @@ fn a_notify_for_a_listener_of_another_dispatcher_is_answered_430() {
     let elsewhere =
         LocalAddresses::new(address(INNER), &[(address("192.0.2.2:5060"), ListenerProtocol::UdpAndTcp)], &[]);
 
-    let refusal = Deliverer::new(&secret()).request(&parse(notify(&udp())), None, &elsewhere);
+    let refusal = Deliverer::new(&secret()).request(&parse(notify(&udp())), None, &elsewhere, &|_| false);
 
     assert_eq!(refusal.map_err(|refusal| refusal.status()), Err(430));
 }
@@ -415,7 +415,10 @@ fn a_notify_larger_than_any_datagram_is_answered_513() {
     let large = Message::parse(large.into(), &MessageLimits { message: 100_000, ..MessageLimits::default() })
         .unwrap();
 
-    assert_eq!(Deliverer::new(&secret()).request(&large, None, &local()), Err(ProxyRefusal::TooLarge));
+    assert_eq!(
+        Deliverer::new(&secret()).request(&large, None, &local(), &|_| false),
+        Err(ProxyRefusal::TooLarge)
+    );
 }
 
 #[test]
@@ -545,7 +548,7 @@ fn notify(flow: &Flow) -> String {
 }
 
 fn deliver(request: &str) -> Result<proxy::deliver::PhoneDelivery, ProxyRefusal> {
-    Deliverer::new(&secret()).request(&parse(request.to_owned()), None, &local())
+    Deliverer::new(&secret()).request(&parse(request.to_owned()), None, &local(), &|_| false)
 }
 
 /// Returns the phone's response to a manager's request, and the manager that gets it.

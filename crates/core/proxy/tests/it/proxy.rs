@@ -295,7 +295,7 @@ fn a_call_through_the_upstream_is_reported_in_signed_requests() {
 fn a_phone_that_registers_before_a_manager_has_answered_is_observed() {
     let (mut proxy, mut sent) = (proxy_with(true), Sent::default());
     let servers = vec![Server::only(vec![address(SERVER)])];
-    proxy.set_servers(ServerList::new(vec![Service { transport: Transport::Udp, servers }]));
+    proxy.set_servers_of(0, ServerList::new(vec![Service { transport: Transport::Udp, servers }]));
     proxy.handle_phone_message(
         &parse(SUBSCRIBE.replace("SUBSCRIBE", "REGISTER")),
         &phone(),
@@ -323,7 +323,7 @@ fn a_phone_that_registers_before_a_manager_has_answered_is_observed() {
 fn a_call_of_the_upstream_goes_by_the_decision_of_a_manager() {
     let (mut proxy, mut sent) = (proxy_with(true), Sent::default());
     let servers = vec![Server::only(vec![address(SERVER)])];
-    proxy.set_servers(ServerList::new(vec![Service { transport: Transport::Udp, servers }]));
+    proxy.set_servers_of(0, ServerList::new(vec![Service { transport: Transport::Udp, servers }]));
     proxy.manager_answered(ManagerId(1), Pong::Serves, at(0), &mut sent);
     let server = Flow { remote: address(SERVER), ..phone() };
     let invite = |n: u32| {
@@ -617,7 +617,7 @@ fn a_sender_that_the_upstream_has_authenticated_needs_no_credentials_of_the_mana
 fn proxy_with_server() -> (Proxy, Sent, Flow) {
     let (mut proxy, mut sent) = (proxy_with(true), Sent::default());
     let servers = vec![Server::only(vec![address(SERVER)])];
-    proxy.set_servers(ServerList::new(vec![Service { transport: Transport::Udp, servers }]));
+    proxy.set_servers_of(0, ServerList::new(vec![Service { transport: Transport::Udp, servers }]));
     proxy.manager_answered(ManagerId(1), Pong::Serves, at(0), &mut sent);
     (proxy, sent, Flow { remote: address(SERVER), ..phone() })
 }

@@ -64,7 +64,7 @@ fn the_retry_after_of_one_phone_does_not_reach_a_trusted_proxy() {
     let trusted_peers = vec![udp(PBX).remote.ip().into()];
     let mut lab =
         Lab::new(1, ProxySettings { has_upstream: true, trusted_peers, ..ProxySettings::default() });
-    lab.proxy.set_servers(servers(PBX));
+    lab.proxy.set_servers_of(0, servers(PBX));
     let phone = udp("198.51.100.7:40000");
     let invite = request_to_phone(&mut lab, "INVITE", phone);
 

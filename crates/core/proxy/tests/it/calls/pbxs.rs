@@ -172,7 +172,7 @@ fn the_position_of_a_removed_server_is_used_again_after_a_day() {
 
     lab.proxy.handle_timeout(later, &mut lab.sent);
 
-    assert_eq!(lab.proxy.upstream_at(udp(PBX).remote), None);
+    assert!(lab.proxy.upstreams_with(udp(PBX).remote).is_empty());
     assert_eq!(
         lab.proxy.set_added_upstreams(&[entry(OTHER_PBX), entry("pbx.lab.test")], later),
         [Some(1), Some(0)]
