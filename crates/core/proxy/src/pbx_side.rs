@@ -22,7 +22,7 @@ use sip::{Instant, Message, Method, Secret};
 use trying::Tryings;
 use undelivered::Undelivered;
 
-use crate::forward::{Forwarded, ReturnPath, ViaParameters};
+use crate::forward::{ReturnPath, ViaParameters};
 use crate::incoming::Incoming;
 use crate::incoming::diversion::{RecentForwards, RepeatedForwards};
 use crate::local_addresses::{Flow, LocalAddresses};
@@ -58,14 +58,13 @@ mod vouches;
 
 /// The state of all that concerns calls and PBXs.
 ///
-/// A PUBLISH or a SUBSCRIBE and its NOTIFY meet this half at five calls. Once the start has shown that there is no upstream, these calls
+/// A PUBLISH or a SUBSCRIBE and its NOTIFY meet this half at four calls. Once the start has shown that there is no upstream, these calls
 /// leave the messages of presence as they are.
 ///
 /// | message | call | does |
 /// |---|---|---|
 /// | request of a phone | [`Self::takes_request`] | relays what belongs to a PBX or a call |
-/// | request for the managers | [`Self::via_parameters`] | says what a PBX could do for the request |
-/// | | [`Self::amend`] | replaces the address of a PBX by its domain |
+/// | request for the managers | [`Self::request_managers`] | says what a PBX could do for the request, and replaces its address by its domain |
 /// | response of a manager | [`Self::takes_manager_response`] | repeats the request, or sends it to a PBX |
 /// | response of a phone | [`Self::takes_response`] | relays the response to a relayed request |
 ///
@@ -153,21 +152,16 @@ impl PbxSide {
             || self.relays(request, from, cx)
     }
 
-    /// Returns what the managers need to know about the PBX of a request.
-    pub fn via_parameters(&self, request: &Message, from: &Flow, presence: &PresenceSide) -> ViaParameters {
-        ViaParameters {
-            offer: self.offer(request, from, presence),
-            flow: self.flow_parameter(request, from, presence).unwrap_or_default(),
-        }
-    }
-
-    /// Replaces the address of a PBX by its domain in a request for the managers, and records a REGISTER for [`Self::registered`].
-    pub fn amend(&mut self, forwarded: &mut Forwarded, request: &Message, from: &Flow, cx: &mut Context) {
-        let edited = std::mem::take(&mut forwarded.bytes);
-        forwarded.bytes = self.with_domain(request, from, edited, cx.presence);
-        if request.method() == Method::Register {
-            self.register(forwarded.key, request, from, cx);
-        }
+    /// Adds this proxy's Via and Record-Route to a request, and sends it to the managers.
+    pub fn request_managers(
+        &mut self,
+        request: &Message,
+        from: &Flow,
+        sender: &SenderAuthentication,
+        cx: &mut Context,
+    ) {
+        let parameters = self.via_parameters(request, from, cx.presence);
+        self.forward(request, from, &parameters, sender, cx);
     }
 
     /// Handles a response that is meant for this proxy: the manager lacks a vouch, or takes an offer. Returns false if the phone gets the
@@ -291,7 +285,7 @@ impl PbxSide {
     /// request has no offer of the upstream; otherwise a SUBSCRIBE would go back and forth.
     fn hand_back(&mut self, request: &Message, from: &Flow, sender: SenderAuthentication, cx: &mut Context) {
         let parameters = self.via_parameters(request, from, cx.presence);
-        self.request_managers(request, from, &ViaParameters { offer: None, ..parameters }, &sender, cx);
+        self.forward(request, from, &ViaParameters { offer: None, ..parameters }, &sender, cx);
     }
 
     /// Sends a request to the managers that seemed to be for a phone. It has not met the limit of refusals yet.
@@ -301,14 +295,22 @@ impl PbxSide {
             Method::Cancel => cx.presence.cancel(request, from, cx.now, cx.network),
             _ => {
                 if cx.presence.check_source(request, from, cx.now, cx.network) {
-                    let parameters = self.via_parameters(request, from, cx.presence);
-                    self.request_managers(request, from, &parameters, &SenderAuthentication::Unverified, cx);
+                    self.request_managers(request, from, &SenderAuthentication::Unverified, cx);
                 }
             }
         }
     }
 
-    fn request_managers(
+    /// Returns what the managers need to know about the PBX of a request.
+    fn via_parameters(&self, request: &Message, from: &Flow, presence: &PresenceSide) -> ViaParameters {
+        ViaParameters {
+            offer: self.offer(request, from, presence),
+            flow: self.flow_parameter(request, from, presence).unwrap_or_default(),
+        }
+    }
+
+    /// Sends a request to the managers, with the address of a PBX replaced by its domain. Records a REGISTER for [`Self::registered`].
+    fn forward(
         &mut self,
         request: &Message,
         from: &Flow,
@@ -321,7 +323,10 @@ impl PbxSide {
             Ok(forwarded) => forwarded,
             Err(refusal) => return cx.refuse(request, from, refusal),
         };
-        self.amend(&mut forwarded, request, from, cx);
+        forwarded.bytes = self.with_domain(request, from, forwarded.bytes, cx.presence);
+        if request.method() == Method::Register {
+            self.register(forwarded.key, request, from, cx);
+        }
         cx.presence.admit(request, from, forwarded, sender, cx.now, cx.network);
     }
 

@@ -244,59 +244,35 @@ impl Proxy {
         if is_probe && (self.pbxs.awaits_upstreams || self.presence.readiness.check(now).is_err()) {
             return self.presence.answer_probe(request, from, now, network);
         }
+        let cx = &mut Context { presence: &mut self.presence, now, network };
         // A request in a manager's own subscription at a server skips the limit of refusals. After a takeover the server gets a 481 for
         // each dialog of the old manager, and would be blocked for that.
         if SubscriberTag::of(request).is_some() {
-            return self.request_managers(request, from, &SenderAuthentication::Unverified, now, network);
+            return self.pbxs.request_managers(request, from, &SenderAuthentication::Unverified, cx);
         }
         // The SUBSCRIBE of a peer never goes to a PBX, so it cannot come back in a loop.
-        if let Some(watcher) = self.presence.watcher_of_peer(request, from) {
+        if let Some(watcher) = cx.presence.watcher_of_peer(request, from) {
             return match watcher {
                 Ok(watcher) => {
-                    self.request_managers(request, from, &SenderAuthentication::OfPeer(watcher), now, network)
+                    self.pbxs.request_managers(request, from, &SenderAuthentication::OfPeer(watcher), cx)
                 }
-                Err(refusal) => self.presence.refuse(request, from, refusal, network),
+                Err(refusal) => cx.presence.refuse(request, from, refusal, cx.network),
             };
         }
-        if self.pbxs.takes_request(request, from, &mut Context { presence: &mut self.presence, now, network })
-        {
+        if self.pbxs.takes_request(request, from, cx) {
             return;
         }
         match request.method() {
-            Method::Ack => self.pbxs.acknowledge(
-                request,
-                from,
-                &mut Context { presence: &mut self.presence, now, network },
-            ),
-            Method::Cancel => self.presence.cancel(request, from, now, network),
-            _ if is_probe => self.presence.answer_probe(request, from, now, network),
-            _ if is_keep_alive(request) => self.presence.answer_keep_alive(request, from, network),
+            Method::Ack => self.pbxs.acknowledge(request, from, cx),
+            Method::Cancel => cx.presence.cancel(request, from, now, cx.network),
+            _ if is_probe => cx.presence.answer_probe(request, from, now, cx.network),
+            _ if is_keep_alive(request) => cx.presence.answer_keep_alive(request, from, cx.network),
             _ => {
-                if self.presence.check_source(request, from, now, network) {
-                    self.request_managers(request, from, &SenderAuthentication::Unverified, now, network);
+                if cx.presence.check_source(request, from, now, cx.network) {
+                    self.pbxs.request_managers(request, from, &SenderAuthentication::Unverified, cx);
                 }
             }
         }
-    }
-
-    /// Adds this proxy's Via and Record-Route to a request, and sends it to the managers.
-    fn request_managers(
-        &mut self,
-        request: &Message,
-        from: &Flow,
-        sender: &SenderAuthentication,
-        now: Instant,
-        network: &mut dyn Network,
-    ) {
-        let presence = &mut self.presence;
-        let parameters = self.pbxs.via_parameters(request, from, presence);
-        let mut forwarded =
-            match presence.forwarder.request_with_parameters(request, from, &parameters, &presence.local) {
-                Ok(forwarded) => forwarded,
-                Err(refusal) => return presence.refuse(request, from, refusal, network),
-            };
-        self.pbxs.amend(&mut forwarded, request, from, &mut Context { presence, now, network });
-        presence.admit(request, from, forwarded, sender, now, network);
     }
 
     fn manager_response(
