@@ -245,15 +245,12 @@ impl<R: Clone> Failover<R> {
 
     /// The request could not be sent to the server of an output.
     pub fn unsent(&mut self, key: Key, now: Instant) {
-        let Some(entry) = self.entries.get(&key) else { return };
-        match entry.at + 1 {
-            next if next < entry.targets.len() && entry.is_tried() => self.attempt(key, next, now),
-            _ if entry.is_tried() => {
-                if let Some(State::Tried { request, .. }) = self.remove(key) {
-                    self.outputs.push_back(FailoverOutput::Refuse { request });
-                }
-            }
-            _ => {}
+        let Some(entry) = self.entries.get(&key).filter(|entry| entry.is_tried()) else { return };
+        let next = entry.at + 1;
+        if next < entry.targets.len() {
+            self.attempt(key, next, now);
+        } else if let Some(State::Tried { request, .. }) = self.remove(key) {
+            self.outputs.push_back(FailoverOutput::Refuse { request });
         }
     }
 
@@ -438,9 +435,7 @@ impl<R: Clone> Entry<R> {
             _ => ResponseAction::Absorb,
         }
     }
-}
 
-impl<R> Entry<R> {
     fn is_tried(&self) -> bool {
         matches!(self.state, State::Tried { .. })
     }

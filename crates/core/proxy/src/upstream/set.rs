@@ -23,6 +23,7 @@ use crate::local_addresses::LocalAddresses;
 use crate::settings::{AddedUpstream, DomainUpstream, ProxySettings};
 
 /// Indexed by position; see [`ProxySettings::domain_upstreams`]. Added upstreams follow those of the settings.
+#[derive(Default)]
 pub struct Upstreams {
     upstreams: Vec<Upstream>,
     probe_key: u64,
@@ -56,18 +57,7 @@ const LAST_CALLS: Duration = Duration::from_secs(24 * 3_600);
 impl Upstreams {
     /// `probe_key` is random.
     pub fn new(settings: &ProxySettings, local: &LocalAddresses, probe_key: u64) -> Upstreams {
-        let mut set = Upstreams {
-            upstreams: Vec::new(),
-            probe_key,
-            default: None,
-            sole: None,
-            entries: Vec::new(),
-            has_vouching: false,
-            entry_by_domain: BTreeMap::new(),
-            by_domain: BTreeMap::new(),
-            by_server: BTreeMap::new(),
-            by_address: BTreeMap::new(),
-        };
+        let mut set = Upstreams { probe_key, ..Upstreams::default() };
         set.set_configured(settings, local, Instant(0));
         set
     }
