@@ -88,25 +88,6 @@ pub struct Explain {
 }
 
 impl Handling {
-    fn of(rule: &Rule) -> Handling {
-        match rule.handling {
-            RuleHandling::Allow => Handling::Allow,
-            RuleHandling::PoliteBlock => Handling::PoliteBlock,
-            RuleHandling::Confirm => Handling::Confirm,
-            RuleHandling::Block | RuleHandling::Other(_) => Handling::Block,
-        }
-    }
-
-    /// Of several rules that match, the one with the highest rank counts (RFC 5025 section 3.2.1).
-    fn rank(self) -> u8 {
-        match self {
-            Handling::Block | Handling::Remove => 0,
-            Handling::Confirm => 1,
-            Handling::PoliteBlock => 2,
-            Handling::Allow => 3,
-        }
-    }
-
     fn in_rule(self) -> RuleHandling {
         match self {
             Handling::Allow => RuleHandling::Allow,
@@ -208,9 +189,19 @@ fn is_timed(rule: &Rule) -> bool {
 /// Returns whether a rule can stay for the other times, because it grants nothing that the timed one is to take away.
 fn stays_beside(present: &Rule, timed: &Rule) -> bool {
     let shows_all = present.shows.iter().flatten().any(|part| part == "everything");
-    match [present, timed].map(Handling::of) {
-        [Handling::Allow, Handling::Allow] => !shows_all && timed.shows.is_none(),
-        [present, timed] => present.rank() <= timed.rank(),
+    match (&present.handling, &timed.handling) {
+        (RuleHandling::Allow, RuleHandling::Allow) => !shows_all && timed.shows.is_none(),
+        (present, timed) => rank(present) <= rank(timed),
+    }
+}
+
+/// Of several rules that match, the one with the highest rank counts (RFC 5025 section 3.2.1).
+fn rank(handling: &RuleHandling) -> u8 {
+    match handling {
+        RuleHandling::Block | RuleHandling::Other(_) => 0,
+        RuleHandling::Confirm => 1,
+        RuleHandling::PoliteBlock => 2,
+        RuleHandling::Allow => 3,
     }
 }
 
@@ -322,21 +313,22 @@ pub async fn list(
         let removed = List { list: uri, ..List::default() };
         return super::answer(out, as_json, &removed, |list| format!("removed {}\n", printable(&list.list)));
     }
-    let list =
-        match set {
-            Some(file) => {
-                let list = super::list_file::read(&super::calls::text(&file)?);
-                client
-                    .call(routes::SET_LIST.at([&uri]).body(
-                        &list.map_err(|reason| Failure::Usage(format!("{}: {reason}", file.display())))?,
-                    ))
-                    .await?
-            }
-            None if entries.is_empty() => {
-                client.call(routes::LIST.at([&uri]).query(&ListQuery { names: true })).await?
-            }
-            None => store_list(client, &uri, &List { entries, ..List::default() }).await?,
-        };
+    let list = match set {
+        Some(file) => {
+            let list = super::list_file::read(&super::calls::text(&file)?);
+            let list = list.map_err(|reason| Failure::Usage(format!("{}: {reason}", file.display())))?;
+            client.call(routes::SET_LIST.at([&uri]).body(&list)).await?
+        }
+        None if entries.is_empty() => {
+            client.call(routes::LIST.at([&uri]).query(&ListQuery { names: true })).await?
+        }
+        None => {
+            let list = List { entries, ..List::default() };
+            client
+                .call(routes::SET_LIST.at([&uri]).query(&SetListQuery { warning: true }).body(&list))
+                .await?
+        }
+    };
     super::warn(&list.warning);
     super::answer(out, as_json, &list, |list| {
         let line = |entry: &String| match list.names.get(entry) {
@@ -477,10 +469,6 @@ fn view_explanation(found: &Explanation, event: &str) -> String {
     let sources =
         http_api::json::Sources { presentity: found.presentity.clone(), sources: found.sources.clone() };
     text + "\n" + &super::view::sources(&sources)
-}
-
-async fn store_list(client: &Client, uri: &str, list: &List) -> Result<List, Failure> {
-    client.call(routes::SET_LIST.at([uri]).query(&SetListQuery { warning: true }).body(list)).await
 }
 
 #[cfg(test)]

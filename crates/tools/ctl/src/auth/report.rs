@@ -9,13 +9,10 @@ use super::server::{Server, Times};
 use crate::failure::Failure;
 use crate::table::printable;
 
-pub struct Report {
-    as_json: bool,
-    document: Document,
-}
-
 #[derive(Default, Serialize)]
-struct Document {
+pub struct Report {
+    #[serde(skip)]
+    as_json: bool,
     server: String,
     passed: usize,
     failed: usize,
@@ -48,15 +45,14 @@ struct Latency {
 
 impl Report {
     pub fn new(server: &str, as_json: bool) -> Report {
-        Report { as_json, document: Document { server: server.to_owned(), ..Document::default() } }
+        Report { as_json, server: server.to_owned(), ..Report::default() }
     }
 
     pub fn add(&mut self, out: &mut dyn Write, check: &Check, outcome: Outcome) -> io::Result<()> {
-        let document = &mut self.document;
         let (count, outcome, came) = match outcome {
-            Outcome::Passed(came) => (&mut document.passed, "pass", came),
-            Outcome::Failed(came) => (&mut document.failed, "FAIL", came),
-            Outcome::Skipped(why) => (&mut document.skipped, "skip", why.to_owned()),
+            Outcome::Passed(came) => (&mut self.passed, "pass", came),
+            Outcome::Failed(came) => (&mut self.failed, "FAIL", came),
+            Outcome::Skipped(why) => (&mut self.skipped, "skip", why.to_owned()),
         };
         *count += 1;
         let line = Line { name: check.name, outcome, expected: check.expects, came: printable(&came) };
@@ -68,26 +64,25 @@ impl Report {
                 width = longest_name()
             )?;
         }
-        document.checks.push(line);
+        self.checks.push(line);
         Ok(())
     }
 
     pub fn end(mut self, out: &mut dyn Write, server: &mut Server) -> Result<(), Failure> {
-        let document = &mut self.document;
-        document.latency_ms =
+        self.latency_ms =
             Latencies { alone: Latency::of(&mut server.alone), together: Latency::of(&mut server.together) };
         if self.as_json {
-            writeln!(out, "{}", serde_json::to_string_pretty(document)?)?;
+            writeln!(out, "{}", serde_json::to_string_pretty(&self)?)?;
         } else {
-            let Document { passed, failed, skipped, latency_ms, .. } = document;
+            let Report { passed, failed, skipped, latency_ms, .. } = &self;
             writeln!(out)?;
             writeln!(out, "answers one by one:  {}", latency_ms.alone.words())?;
             writeln!(out, "answers all at once: {}", latency_ms.together.words())?;
             writeln!(out, "{passed} passed, {failed} failed, {skipped} skipped")?;
         }
-        match document.failed {
+        match self.failed {
             0 => Ok(()),
-            failed => Err(Failure::ChecksFailed { failed, of: document.checks.len() }),
+            failed => Err(Failure::ChecksFailed { failed, of: self.checks.len() }),
         }
     }
 }
