@@ -106,10 +106,7 @@ impl Listing {
             problems.add(format!("{origin}: `{key}` {reason}"));
         }
         // Half of a file has no `domains`, and the default would end the service of every customer.
-        let names_domains = |listing: &Listing| {
-            listing.0.iter().any(|entry| entry.setting.key == "domains" && entry.origin.is_some())
-        };
-        if names_domains(running) && !names_domains(self) {
+        if running.has_source("domains") && !self.has_source("domains") {
             problems.add("`domains` is missing: write the domains that are to be served");
         }
         problems.end()
