@@ -67,35 +67,20 @@ impl ApiService {
             access,
             throttle: ClientThrottle::new(config.rates),
         });
-        let documents = DocumentApi {
-            managers: managers.clone(),
-            gate: gate.clone(),
-            addresses: addresses.clone(),
-            readers: readers.clone(),
-        };
+        let documents = DocumentApi { managers: managers.clone(), gate: gate.clone() };
         let credentials = CredentialApi { managers: managers.clone(), gate: gate.clone() };
         ApiService {
-            statuses: StatusApi {
-                managers: managers.clone(),
-                gate: gate.clone(),
-                addresses: addresses.clone(),
-            },
+            statuses: StatusApi { managers: managers.clone(), gate: gate.clone() },
             history: HistoryApi { managers: managers.clone(), gate: gate.clone() },
             audit: AuditApi { managers: managers.clone(), gate: gate.clone() },
             tenants: TenantApi { managers: managers.clone(), gate: gate.clone() },
             people: PeopleApi {
                 managers: managers.clone(),
                 gate: gate.clone(),
-                addresses: addresses.clone(),
-                readers: readers.clone(),
                 documents: documents.clone(),
                 credentials: credentials.clone(),
             },
-            imports: ImportApi {
-                managers: managers.clone(),
-                gate: gate.clone(),
-                addresses: addresses.clone(),
-            },
+            imports: ImportApi { managers: managers.clone(), gate: gate.clone() },
             cluster: ClusterApi { managers: managers.clone(), gate: gate.clone() },
             support: SupportApi {
                 managers: managers.clone(),

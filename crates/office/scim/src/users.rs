@@ -212,7 +212,7 @@ impl Users {
             import => import?,
         };
         import.finish().await?;
-        let planned = import.rows.pop().unwrap_or_default();
+        let planned = import.plan.rows.pop().unwrap_or_default();
         if matches!(
             RowAction::named(&planned.action),
             Some(RowAction::Add | RowAction::Change | RowAction::Same)

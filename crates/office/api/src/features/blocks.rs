@@ -25,7 +25,7 @@ impl PeopleApi {
             return None;
         }
         let address = PresentityKey::restored(&person.address);
-        let user = timeout(BILLING_TIMEOUT, self.readers.resolve(RequestKind::Read, &address)).await;
+        let user = timeout(BILLING_TIMEOUT, self.gate.readers.resolve(RequestKind::Read, &address)).await;
         let is_denied = matches!(user, Ok(Ok(user)) if user.is_denied);
         is_denied.then(|| format!("billing or the accounts file blocks {address} or has removed the account"))
     }

@@ -16,9 +16,8 @@ use crate::clients::throttle::RequestKind;
 use crate::error::ApiError;
 use crate::features::conditions;
 use crate::gate::ApiGate;
-use crate::gate::addresses::{AddressReader, address};
+use crate::gate::addresses::address;
 use crate::managers::ManagerClient;
-use crate::managers::readers::Readers;
 
 /// How often a change of a document is tried.
 const CHANGE_ATTEMPTS: usize = 5;
@@ -27,8 +26,6 @@ const CHANGE_ATTEMPTS: usize = 5;
 pub struct DocumentApi {
     pub managers: Arc<ManagerClient>,
     pub gate: Arc<ApiGate>,
-    pub addresses: Arc<AddressReader>,
-    pub readers: Arc<Readers>,
 }
 
 impl DocumentApi {
@@ -85,7 +82,7 @@ impl DocumentApi {
             ..Default::default()
         };
         let admitted = self.gate.admit::<op::SetDocument>(caller, request).await?;
-        let subject = &self.addresses.subject(&admitted.presentity)?;
+        let subject = &self.gate.addresses.subject(&admitted.presentity)?;
         let mut present = self.stored(subject, kind).await?;
         for _ in 0..CHANGE_ATTEMPTS {
             let request = v1::SetDocumentRequest {
@@ -135,7 +132,7 @@ impl DocumentApi {
     async fn check_no_account(&self, caller: &Caller, address: &PresentityKey) -> Result<(), ApiError> {
         // A user's rights cover only the user, also where billing knows no accounts.
         let is_user = matches!(caller.rights, Some(Rights::User(_) | Rights::Reception(_)));
-        if is_user || self.readers.resolve(RequestKind::Write, address).await?.is_account {
+        if is_user || self.gate.readers.resolve(RequestKind::Write, address).await?.is_account {
             let error = format!("{} is the address of a user, so it cannot be a list", address.uri());
             return Err(ApiError::new(
                 StatusCode::CONFLICT,
@@ -153,7 +150,7 @@ impl DocumentApi {
         request: v1::SetDocumentRequest,
     ) -> Result<Result<v1::Document, Status>, ApiError> {
         if request.name == DocumentKind::List.name() && !request.document.is_empty() {
-            self.check_no_account(caller, &self.addresses.subject(&request.presentity)?).await?;
+            self.check_no_account(caller, &self.gate.addresses.subject(&request.presentity)?).await?;
         }
         Ok(self.managers.perform::<op::SetDocument>(caller, request).await)
     }

@@ -22,7 +22,6 @@ use tonic::{Code, Status};
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::gate::ApiGate;
-use crate::gate::addresses::AddressReader;
 use crate::managers::ManagerClient;
 use crate::metrics::refused;
 
@@ -33,16 +32,8 @@ const STEP_TIME: Duration = Duration::from_secs(60);
 
 /// An import that is planned. Unless it is a preview or is refused, its people are being stored.
 pub struct Import {
-    pub rows: Vec<v1::PlannedRow>,
-    pub warnings: Vec<String>,
-    /// Those of `warnings` that only repeat the question of a row.
-    pub repeated_questions: Vec<String>,
-    /// The import ends the session of its sender, or locks the sender out.
-    pub logs_sender_out: bool,
-    /// The people who are missing from a complete list, and those with disabled accounts.
-    pub absent: Vec<v1::AbsentPerson>,
-    /// More than a fifth of a tenant is missing or moves.
-    pub needs_confirmation: bool,
+    /// The first piece of the manager's answer, which has the rows and the warnings.
+    pub plan: v1::ImportPiece,
     /// The number of people to store.
     changes: usize,
     /// Closed at the end.
@@ -57,7 +48,6 @@ struct Progress {
 pub struct ImportApi {
     pub managers: Arc<ManagerClient>,
     pub gate: Arc<ApiGate>,
-    pub addresses: Arc<AddressReader>,
 }
 
 impl ImportApi {
@@ -65,7 +55,7 @@ impl ImportApi {
     pub async fn import_source(&self, caller: &Caller, query: &ImportQuery) -> Result<Import, ApiError> {
         let mut request = choices::request(query)?;
         if query.source == Some(ImportOrigin::Pbx) && request.domain.is_empty() {
-            request.domain = self.addresses.only_domain(caller).ok_or_else(|| {
+            request.domain = self.gate.addresses.only_domain(caller).ok_or_else(|| {
                 ApiError::bad_request("the token covers several domains", reasons::name_pbx_domain())
             })?;
         }
@@ -103,29 +93,20 @@ impl ImportApi {
             .iter()
             .filter(|row| RowAction::named(&row.action).is_some_and(RowAction::stores))
             .count();
-        Ok(Import {
-            rows: plan.rows,
-            warnings: plan.warnings,
-            repeated_questions: plan.repeated_questions,
-            logs_sender_out: plan.logs_sender_out,
-            absent: plan.absent,
-            needs_confirmation: plan.needs_confirmation,
-            changes,
-            progress,
-        })
+        Ok(Import { plan, changes, progress })
     }
 }
 
 impl Import {
     /// Returns the number of rows with an action.
     pub fn count(&self, action: RowAction) -> usize {
-        self.rows.iter().filter(|row| row.action == action.name()).count()
+        self.plan.rows.iter().filter(|row| row.action == action.name()).count()
     }
 
     /// Returns the numbers of the plan, without its lists.
     pub fn counts(&self, preview: bool) -> Imported {
         let [refused, skipped, changed, added, same] = RowAction::ALL.map(|action| self.count(action));
-        let changing = || self.absent.iter().filter(|person| person.is_changed);
+        let changing = || self.plan.absent.iter().filter(|person| person.is_changed);
         Imported {
             preview,
             added,
@@ -133,12 +114,17 @@ impl Import {
             same,
             skipped,
             refused,
-            waiting: self.rows.iter().filter(|row| row.waits).count(),
+            waiting: self.plan.rows.iter().filter(|row| row.waits).count(),
             hidden: changing().filter(|person| !person.is_disabled).count(),
             blocked: changing().filter(|person| person.is_disabled).count(),
-            needs_confirmation: self.needs_confirmation,
+            needs_confirmation: self.plan.needs_confirmation,
             ..Imported::default()
         }
+    }
+
+    /// Returns the warnings, except those that only repeat the question of a row.
+    pub fn warnings_without_questions(&self) -> impl Iterator<Item = &String> {
+        self.plan.warnings.iter().filter(|warning| !self.plan.repeated_questions.contains(warning))
     }
 
     /// Waits for progress, and returns the number of people stored so far; `None` at the end.

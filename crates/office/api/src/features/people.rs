@@ -17,11 +17,9 @@ use crate::clients::throttle::RequestKind;
 use crate::error::ApiError;
 use crate::features::credentials::CredentialApi;
 use crate::features::documents::DocumentApi;
-use crate::gate::addresses::AddressReader;
 use crate::gate::checks::check_search;
 use crate::gate::{ApiGate, conditional, of_domain};
 use crate::managers::ManagerClient;
-use crate::managers::readers::Readers;
 use crate::managers::writes::answer_by;
 
 /// The most people in one answer.
@@ -49,8 +47,6 @@ pub struct Erasure {
 pub struct PeopleApi {
     pub managers: Arc<ManagerClient>,
     pub gate: Arc<ApiGate>,
-    pub addresses: Arc<AddressReader>,
-    pub readers: Arc<Readers>,
     pub documents: DocumentApi,
     pub credentials: CredentialApi,
 }
@@ -109,7 +105,7 @@ impl PeopleApi {
         let request = self.gate.admit::<op::FindName>(caller, request).await?;
         check_search(name)?;
         if name.contains('@') {
-            return self.addresses.presentity(name);
+            return self.gate.addresses.presentity(name);
         }
         let found = self.managers.read::<op::FindName>(request).await;
         let found = match found {
@@ -131,13 +127,13 @@ impl PeopleApi {
             Some(found) => Ok(PresentityKey::restored(&found.address)),
             // An address without an account, such as a parking slot, has no spaces.
             None if name.trim().contains(' ') => match notation::number(name) {
-                Ok(Some(number)) => self.addresses.user_for(caller, &number),
+                Ok(Some(number)) => self.gate.addresses.user_for(caller, &number),
                 _ => {
                     let error = reasons::no_single_person(&format_args!("{name:?}"));
                     Err(ApiError::new(axum::http::StatusCode::NOT_FOUND, error, reasons::write_domain()))
                 }
             },
-            None => self.addresses.user_for(caller, name),
+            None => self.gate.addresses.user_for(caller, name),
         }
     }
 
@@ -151,7 +147,7 @@ impl PeopleApi {
     /// Returns whether neither the directory nor billing knows an address; `false` if the managers do not answer.
     pub async fn is_unknown_address(&self, caller: &Caller, address: &PresentityKey) -> bool {
         self.get(caller, address).await.is_ok_and(|details| details.person.is_none())
-            && self.readers.resolve(RequestKind::Read, address).await.is_ok_and(|user| !user.is_account)
+            && self.gate.readers.resolve(RequestKind::Read, address).await.is_ok_and(|user| !user.is_account)
     }
 
     /// Adds or changes a person. The person must be new with `is_new`, and must exist without it.

@@ -12,14 +12,12 @@ use crate::clients::rights::Rights;
 use crate::clients::throttle::RequestKind;
 use crate::error::ApiError;
 use crate::gate::ApiGate;
-use crate::gate::addresses::AddressReader;
 use crate::gate::checks::{calling_party, check_note, check_publication, check_source};
 use crate::managers::ManagerClient;
 
 pub struct StatusApi {
     pub managers: Arc<ManagerClient>,
     pub gate: Arc<ApiGate>,
-    pub addresses: Arc<AddressReader>,
 }
 
 impl StatusApi {
@@ -157,7 +155,7 @@ impl StatusApi {
             event: event.to_owned(),
         };
         let request = self.gate.admit::<op::Explain>(caller, request).await?;
-        let presentity = &self.addresses.subject(&request.presentity)?;
+        let presentity = &self.gate.addresses.subject(&request.presentity)?;
         let with_reader = || {
             let mut request = tonic::Request::new(request.clone());
             // Only the presentity itself may read its location.

@@ -83,9 +83,10 @@ pub async fn import(
 
 fn refused_rows(import: &Import) -> Option<ApiError> {
     let v1::PlannedRow { line, detail, .. } =
-        import.rows.iter().find(|row| RowAction::named(&row.action) == Some(RowAction::Refused))?;
+        import.plan.rows.iter().find(|row| RowAction::named(&row.action) == Some(RowAction::Refused))?;
     let refused = import.count(RowAction::Refused);
-    let error = format!("{refused} of {} rows are refused, first line {line}: {detail}", import.rows.len());
+    let error =
+        format!("{refused} of {} rows are refused, first line {line}: {detail}", import.plan.rows.len());
     let hint = "correct these rows or name them in `skip`, and send the import again; nothing was changed";
     Some(ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, error, hint))
 }
@@ -95,16 +96,16 @@ fn planned(import: &mut Import, columns: Vec<SheetColumn>, preview: bool, refusa
     let counts = import.counts(preview);
     let Refusal { code, error, hint, request_id, .. } = refusal;
     let (disabled, missing): (Vec<_>, Vec<_>) =
-        take(&mut import.absent).into_iter().partition(|person| person.is_disabled);
+        take(&mut import.plan.absent).into_iter().partition(|person| person.is_disabled);
     let columns = columns.into_iter().map(|column| ImportedColumn {
         name: column.name,
         meaning: column.meaning.name().to_owned(),
         chosen: column.is_chosen,
     });
     Imported {
-        warnings: take(&mut import.warnings),
-        repeated_questions: take(&mut import.repeated_questions),
-        rows: take(&mut import.rows).into_iter().map(Into::into).collect(),
+        warnings: take(&mut import.plan.warnings),
+        repeated_questions: take(&mut import.plan.repeated_questions),
+        rows: take(&mut import.plan.rows).into_iter().map(Into::into).collect(),
         columns: columns.collect(),
         missing: missing.into_iter().map(Into::into).collect(),
         disabled: disabled.into_iter().map(Into::into).collect(),

@@ -221,7 +221,7 @@ async fn finish(mut import: Import) -> Result<Form, ApiError> {
     import.finish().await?;
     let mut form = Form::noting(format!("The import is complete: {}.", import.counts(false).summary()));
     // An answer has consequences that the preview, which was made before the answer, has not shown.
-    let warnings = import.warnings.iter().filter(|warning| !import.repeated_questions.contains(warning));
+    let warnings = import.warnings_without_questions();
     form.warning = warnings.map(|warning| capitalised(warning)).collect::<Vec<_>>().join(" ");
     Ok(form)
 }

@@ -35,7 +35,7 @@ impl ImportApi {
         let mut request = choices::request(query)?;
         let chosen = choices::columns(query)?;
         let _place = FILES.try_acquire().map_err(|_| busy())?;
-        let domain = query.domain.clone().or_else(|| self.addresses.only_domain(caller));
+        let domain = query.domain.clone().or_else(|| self.gate.addresses.only_domain(caller));
         request.domain = domain.clone().unwrap_or_default();
         let tenant = in_own_time(self.tenant_of(caller, &request.domain)).await?;
         let stored = tenant.iter().flat_map(|tenant| &tenant.import_columns);
@@ -74,13 +74,14 @@ impl ImportApi {
         choices::check_rows(&request)?;
 
         let mut import = self.import(caller, request).await?;
-        import.warnings.splice(..0, unread.into_iter().chain(sheet.warnings));
+        import.plan.warnings.splice(..0, unread.into_iter().chain(sheet.warnings));
         if let Some(items) = to_keep
             && !query.preview
             && import.count(RowAction::Refused) == 0
             && let Err(error) = in_own_time(self.keep_columns(caller, tenant, items)).await
         {
-            import.warnings.push(format!("the choice of columns is not kept for the next import: {error}"));
+            let warning = format!("the choice of columns is not kept for the next import: {error}");
+            import.plan.warnings.push(warning);
         }
         Ok(import)
     }

@@ -207,15 +207,15 @@ impl Preview {
         self.has_plan = true;
         self.summary = import.counts(true).summary();
         self.refused = import.count(RowAction::Refused);
-        self.needs_confirmation = import.needs_confirmation;
-        self.logs_sender_out = import.logs_sender_out;
+        self.needs_confirmation = import.plan.needs_confirmation;
+        self.logs_sender_out = import.plan.logs_sender_out;
         // The questions have a part of their own.
-        let warnings = import.warnings.iter().filter(|warning| !import.repeated_questions.contains(warning));
+        let warnings = import.warnings_without_questions();
         self.warnings = warnings.map(|warning| capitalised(warning).replace('`', "\"")).collect();
 
         let kept: BTreeSet<_> = fields.all("keep").collect();
         for is_disabled in [false, true] {
-            let all = import.absent.iter().filter(|person| person.is_disabled == is_disabled);
+            let all = import.plan.absent.iter().filter(|person| person.is_disabled == is_disabled);
             let count = all.clone().count();
             let question = short_hash(all.clone().flat_map(|person| [&person.address, &person.name]));
             let shown = all.take(MAX_ABSENT).cloned();
@@ -229,7 +229,7 @@ impl Preview {
         let decisions: BTreeSet<_> = fields.all("row").filter_map(|item| item.split_once(':')).collect();
         let is_file = self.query.source.is_none();
         let mut rows: Vec<_> =
-            import.rows.into_iter().map(|row| PreviewRow::of(row, is_file, &decisions)).collect();
+            import.plan.rows.into_iter().map(|row| PreviewRow::of(row, is_file, &decisions)).collect();
         // A row with a choice must stay in the form, or the next request would lack that choice.
         rows.sort_by_cached_key(|row| {
             let has_choice = row.is_skipped || row.is_answered();
