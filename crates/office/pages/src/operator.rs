@@ -8,7 +8,6 @@ mod picture;
 use std::sync::Arc;
 
 use api::clients::caller::Caller;
-use api::clients::rights::Rights;
 use api::error::ApiError;
 use api::server::routing::get;
 use api::tenant_health;
@@ -22,7 +21,7 @@ use proto::v1;
 use super::frame::Frame;
 use super::view::{self, Subscription, status_label};
 use super::visitor::{Answer, Fields, Visitor, explained, rendered};
-use super::{Pages, Shared};
+use super::{Pages, Shared, wall};
 
 pub(super) fn routes() -> Router<Arc<Pages>> {
     Router::new()
@@ -48,7 +47,7 @@ struct SubscriptionsPage {
 
 pub async fn subscriptions(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
     let caller = visitor.logged_in()?;
-    let local = in_domain(caller, query.get("domain"));
+    let local = wall::reader(caller, query.get("domain"), &[]);
     let of = query.get("of");
     let (mut found, mut owners, mut problem) = (v1::WatchersResponse::default(), Vec::new(), String::new());
     if of.is_empty() {
@@ -104,7 +103,7 @@ struct Explained {
 pub async fn why(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
     let caller = visitor.logged_in()?;
     let (watcher, presentity, event) = (query.get("watcher"), query.get("presentity"), query.get("event"));
-    let local = in_domain(caller, query.get("domain"));
+    let local = wall::reader(caller, query.get("domain"), &[]);
     let answer = async {
         if watcher.is_empty() && presentity.is_empty() {
             return Ok(None);
@@ -140,15 +139,6 @@ pub async fn why(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
         problem,
     };
     Ok(rendered(&page).into_response())
-}
-
-/// Limits an operator to the chosen domain, so that names and extensions mean the people of that domain.
-pub(super) fn in_domain(caller: &Caller, domain: &str) -> Caller {
-    let mut caller = caller.clone();
-    if caller.rights == Some(Rights::Everything) && !domain.is_empty() {
-        caller.rights = Some(Rights::Domains([domain.to_ascii_lowercase()].into()));
-    }
-    caller
 }
 
 /// Returns the address that a full name, an extension or an address means.

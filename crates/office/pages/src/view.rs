@@ -40,12 +40,16 @@ pub fn label(status: Status) -> String {
 
 /// Returns the name of a status in a manager's answer for people; `basic` counts if there is none.
 pub fn status_label(status: &str, basic: &str) -> String {
-    match (Status::parse(status), basic) {
-        (Some(status), _) => label(status),
-        (None, "open") => label(Status::Available),
-        (None, "closed") => label(Status::Unreachable),
-        (None, _) => String::new(),
-    }
+    stated(status, basic).map(label).unwrap_or_default()
+}
+
+/// Returns the status that a source states by its name, or else by `basic`.
+pub fn stated(status: &str, basic: &str) -> Option<Status> {
+    Status::parse(status).or(match basic {
+        "open" => Some(Status::Available),
+        "closed" => Some(Status::Unreachable),
+        _ => None,
+    })
 }
 
 /// A row of a table of subscriptions.

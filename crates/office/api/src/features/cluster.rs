@@ -8,8 +8,10 @@ use axum::http::StatusCode;
 use futures_util::future::{join_all, try_join_all};
 use http_api::json::Verdict;
 use proto::{op, v1};
+use reasons::Reason;
 use rpc::ReceivedStream;
-use tonic::Code;
+use tonic::{Code, Status};
+use verdict::StatusAnswer;
 
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
@@ -18,9 +20,7 @@ use crate::managers::{ManagerClient, PROBE_TIMEOUT, READ_TIMEOUT};
 
 /// More than a leader needs to hand a group over.
 const HANDOVER: Duration = Duration::from_millis(600);
-
-/// The address of a manager, and its status or why it does not answer.
-type ManagerAnswer = (String, Result<v1::NodeStatus, String>);
+const SEE_SITES: &str = "`vedette ctl site` shows both sites";
 
 pub struct ClusterApi {
     pub managers: Arc<ManagerClient>,
@@ -29,17 +29,17 @@ pub struct ClusterApi {
 
 impl ClusterApi {
     /// Returns the status of every manager.
-    pub async fn status(&self, caller: &Caller) -> Result<Vec<ManagerAnswer>, ApiError> {
+    pub async fn status(&self, caller: &Caller) -> Result<Vec<StatusAnswer>, ApiError> {
         Ok(self.judged_status(caller).await?.1)
     }
 
     /// Returns the status of every manager, without a check of rights. Asks twice if all answer and a group has no leader, because a
     /// planned handover is no fault.
-    pub(crate) async fn settled_status(&self) -> Vec<ManagerAnswer> {
+    pub(crate) async fn settled_status(&self) -> Vec<StatusAnswer> {
         self.settled_within(READ_TIMEOUT).await
     }
 
-    async fn settled_within(&self, limit: Duration) -> Vec<ManagerAnswer> {
+    async fn settled_within(&self, limit: Duration) -> Vec<StatusAnswer> {
         let managers = self.managers.status_within(limit).await;
         let nodes: Vec<_> = managers.iter().filter_map(|(_, answer)| answer.as_ref().ok()).collect();
         let lacks_leader =
@@ -52,13 +52,13 @@ impl ClusterApi {
     }
 
     /// Also returns the verdict.
-    pub async fn judged_status(&self, caller: &Caller) -> Result<(Verdict, Vec<ManagerAnswer>), ApiError> {
+    pub async fn judged_status(&self, caller: &Caller) -> Result<(Verdict, Vec<StatusAnswer>), ApiError> {
         self.judged_within(caller, READ_TIMEOUT).await
     }
 
     /// The same for a live view. It waits for a manager only as long as a probe does; otherwise a lost machine would delay the news of the
     /// next leader.
-    pub async fn prompt_status(&self, caller: &Caller) -> Result<(Verdict, Vec<ManagerAnswer>), ApiError> {
+    pub async fn prompt_status(&self, caller: &Caller) -> Result<(Verdict, Vec<StatusAnswer>), ApiError> {
         self.judged_within(caller, PROBE_TIMEOUT).await
     }
 
@@ -66,7 +66,7 @@ impl ClusterApi {
         &self,
         caller: &Caller,
         limit: Duration,
-    ) -> Result<(Verdict, Vec<ManagerAnswer>), ApiError> {
+    ) -> Result<(Verdict, Vec<StatusAnswer>), ApiError> {
         self.gate.admit::<op::Status>(caller, v1::StatusRequest {}).await?;
         let mut managers = self.settled_within(limit).await;
         let mut observations = verdict::Observations::of(&managers);
@@ -161,28 +161,14 @@ impl ClusterApi {
     /// Raises the cluster's level to the highest one that every member supports.
     pub async fn finish_upgrade(&self, caller: &Caller) -> Result<v1::UpgradeStatus, ApiError> {
         let request = self.gate.admit::<op::FinishUpgrade>(caller, v1::FinishUpgradeRequest {}).await?;
-        self.managers.perform::<op::FinishUpgrade>(caller, request).await.map_err(|status| {
-            match status.code() {
-                Code::FailedPrecondition => {
-                    let hint = reasons::start_newer_release();
-                    ApiError::new(StatusCode::CONFLICT, status.message(), hint)
-                }
-                _ => status.into(),
-            }
-        })
+        let finished = self.managers.perform::<op::FinishUpgrade>(caller, request).await;
+        finished.map_err(|status| with_remedy(status, reasons::start_newer_release()))
     }
 
     pub async fn release_hold(&self, caller: &Caller) -> Result<(), ApiError> {
         let request = self.gate.admit::<op::ReleaseHold>(caller, v1::ReleaseHoldRequest {}).await?;
-        match self.managers.perform::<op::ReleaseHold>(caller, request).await {
-            Ok(_) => Ok(()),
-            Err(status) if status.code() == Code::FailedPrecondition => Err(ApiError::new(
-                StatusCode::CONFLICT,
-                status.message(),
-                placement::ClusterHold::Drill.remedy(),
-            )),
-            Err(status) => Err(status.into()),
-        }
+        let released = self.managers.perform::<op::ReleaseHold>(caller, request).await;
+        released.map(drop).map_err(|status| with_remedy(status, placement::ClusterHold::Drill.remedy()))
     }
 
     /// Sets all groups to the time of the managers' clocks, which must be about `time`.
@@ -217,33 +203,28 @@ impl ClusterApi {
     /// Begins the switchover to the site `to`, unless that site serves already.
     pub async fn switch_sites(&self, caller: &Caller, to: String) -> Result<(), ApiError> {
         let request = self.gate.admit::<op::SwitchSites>(caller, v1::SwitchSitesRequest { to }).await?;
-        let conflict =
-            |error: &str| ApiError::new(StatusCode::CONFLICT, error, "`vedette ctl site` shows both sites");
         let answers = self.managers.status().await.into_iter().filter_map(|(_, status)| status.ok());
         let nodes: Vec<_> = answers.map(http_api::json::NodeStatus::from).collect();
         if let Some(name) = lagging_standby(&nodes, &request.to) {
-            return Err(conflict(&format!(
+            let error = format!(
                 "the standby {name} lags behind the serving site: wait until it has caught up. If that site is lost, run \
                  `vedette ctl site promote`"
-            )));
+            );
+            return Err(ApiError::new(StatusCode::CONFLICT, error, SEE_SITES));
         }
-        match self.managers.perform::<op::SwitchSites>(caller, request).await {
-            Ok(_) => Ok(()),
-            Err(status) if status.code() == Code::FailedPrecondition => Err(conflict(status.message())),
-            Err(status) => Err(status.into()),
-        }
+        let begun = self.managers.perform::<op::SwitchSites>(caller, request).await;
+        begun.map(drop).map_err(|status| with_remedy(status, SEE_SITES))
     }
 
     /// Begins to make the standbys the cluster. Returns the status of the founder.
     pub async fn promote(&self, caller: &Caller) -> Result<v1::NodeStatus, ApiError> {
         self.gate.admit::<op::Promote>(caller, Default::default()).await?;
-        let conflict =
-            |error: &str| ApiError::new(StatusCode::CONFLICT, error, "`vedette ctl site` shows both sites");
         let managers = self.managers.status().await.into_iter();
         let standbys =
             promotable(managers.filter_map(|(address, status)| Some((address, status.ok()?))).collect());
         let (chosen, founder) = best_founder(&standbys).ok_or_else(|| {
-            conflict("no standby answers: the cluster has none, they are not reachable, or they have been promoted already")
+            let error = "no standby answers: the cluster has none, they are not reachable, or they have been promoted already";
+            ApiError::new(StatusCode::CONFLICT, error, SEE_SITES)
         })?;
         let all = founder.members.iter().filter(|member| member.is_standby == founder.is_standby).count();
         if 2 * standbys.len() <= all {
@@ -283,15 +264,8 @@ impl ClusterApi {
     }
 
     async fn ask_standby(&self, address: &str, request: v1::PromoteRequest) -> Result<(), ApiError> {
-        match self.managers.at::<op::Promote>(address, request).await {
-            Ok(_) => Ok(()),
-            Err(status) if status.code() == Code::FailedPrecondition => Err(ApiError::new(
-                StatusCode::CONFLICT,
-                status.message(),
-                "`vedette ctl site` shows both sites",
-            )),
-            Err(status) => Err(status.into()),
-        }
+        let answer = self.managers.at::<op::Promote>(address, request).await;
+        answer.map(drop).map_err(|status| with_remedy(status, SEE_SITES))
     }
 
     /// Returns a backup of the cluster, in pieces, from a manager that has the most.
@@ -311,6 +285,14 @@ impl ClusterApi {
                 _ => status.into(),
             }
         })
+    }
+}
+
+/// Gives a failed precondition the remedy of this operation, because the general remedy is about stored entries.
+fn with_remedy(status: Status, remedy: impl Into<Reason>) -> ApiError {
+    match status.code() {
+        Code::FailedPrecondition => ApiError::new(StatusCode::CONFLICT, status.message(), remedy),
+        _ => status.into(),
     }
 }
 

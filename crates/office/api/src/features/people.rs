@@ -211,9 +211,7 @@ impl PeopleApi {
             }
         };
         let request = v1::RenumberRequest { rights: None, address: address.uri(), to, swaps: extension.swap };
-        let request = self.gate.admit::<op::RenumberPerson>(caller, request).await?;
-        let request = conditional(request, condition);
-        let changed = self.managers.perform::<op::RenumberPerson>(caller, request).await?;
+        let changed = self.gate.call_if::<op::RenumberPerson>(caller, request, condition).await?;
         self.managers.reach(changed.version).await;
         Ok(changed)
     }
@@ -233,9 +231,7 @@ impl PeopleApi {
         };
         let request =
             v1::MergeRequest { rights: None, address: address.uri(), other, is_preview: merge.preview };
-        let request = self.gate.admit::<op::MergePeople>(caller, request).await?;
-        let merged =
-            self.managers.perform::<op::MergePeople>(caller, conditional(request, condition)).await?;
+        let merged = self.gate.call_if::<op::MergePeople>(caller, request, condition).await?;
         self.managers.reach(merged.version).await;
         Ok(merged)
     }

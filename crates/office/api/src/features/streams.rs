@@ -36,7 +36,7 @@ impl SharedByStreams {
 
     pub fn admit_board(&self) -> Result<OwnedSemaphorePermit, ApiError> {
         self.boards.clone().try_acquire_owned().map_err(|_| {
-            ::metrics::counter!(metrics::REFUSED, "why" => "boards").increment(1);
+            metrics::refused("boards");
             ApiError::busy(reasons::live_pages(), "use another server")
         })
     }

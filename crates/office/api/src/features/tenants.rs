@@ -9,7 +9,7 @@ use rpc::ReceivedStream;
 use super::issuers;
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
-use crate::gate::{ApiGate, conditional};
+use crate::gate::ApiGate;
 use crate::managers::ManagerClient;
 
 /// The rows of usage in one answer: a month of 10,000 tenants fits.
@@ -34,12 +34,10 @@ impl TenantApi {
         request: v1::SetTenantRequest,
         condition: &Precondition,
     ) -> Result<(), ApiError> {
-        let request = self.gate.admit::<op::SetTenant>(caller, request).await?;
         let sets_standing = request.standing.is_some();
         let with_issuer = request.issuer.is_some().then(|| request.name.trim().to_owned());
 
-        let request = conditional(request, condition);
-        let changed = self.managers.perform::<op::SetTenant>(caller, request).await?;
+        let changed = self.gate.call_if::<op::SetTenant>(caller, request, condition).await?;
 
         self.managers.reach(changed.version).await;
         if sets_standing {

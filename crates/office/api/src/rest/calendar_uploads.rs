@@ -9,9 +9,10 @@ use presence::time::Timestamp;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
+use super::calendars::HINT;
 use super::uploads::{FileKind, Upload, Uploads};
 use crate::error::ApiError;
-use crate::metrics::REFUSED;
+use crate::metrics::refused;
 
 /// The limits of one process. Clones share them.
 #[derive(Clone)]
@@ -60,16 +61,15 @@ impl CalendarUploads {
 }
 
 fn refusal(bad: BadCalendar) -> ApiError {
-    let hint = r#"send an iCalendar file, or {"url": "https://example.com/alice.ics"}"#;
     if !matches!(bad, BadCalendar::TooLarge(_)) {
-        return ApiError::bad_request(bad.to_string(), hint);
+        return ApiError::bad_request(bad.to_string(), HINT);
     }
-    metrics::counter!(REFUSED, "why" => "calendar_size").increment(1);
+    refused("calendar_size");
     ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, bad.to_string(), "an operator can raise `limits.calendar`")
 }
 
 fn busy() -> ApiError {
-    metrics::counter!(REFUSED, "why" => "calendar_uploads").increment(1);
+    refused("calendar_uploads");
     ApiError::busy("this server is reading too many large calendars", "send it again in a few seconds")
 }
 

@@ -21,7 +21,7 @@ use crate::features::conditions::{Conditional, Tagged, TaggedReply, revision};
 use crate::managers::clock;
 use crate::managers::writes::in_own_time;
 
-const HINT: &str = r#"send an iCalendar file, or {"url": "https://example.com/alice.ics"}"#;
+pub const HINT: &str = r#"send an iCalendar file, or {"url": "https://example.com/alice.ics"}"#;
 /// What a path or a query cannot contain, beside all that is not ASCII.
 const ESCAPED: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'<').add(b'>').add(b'`');
 /// The largest JSON, in bytes.

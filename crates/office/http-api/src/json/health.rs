@@ -95,48 +95,25 @@ pub struct BillingLoad {
     pub refused: u32,
 }
 
-impl From<v1::BillingLoad> for BillingLoad {
-    fn from(load: v1::BillingLoad) -> BillingLoad {
-        BillingLoad {
-            is_slow: load.is_slow,
-            is_down: load.is_down,
-            calls_per_second: load.calls_per_second,
-            latency_ms: load.latency_ms,
-            queued: load.queued,
-            wait_ms: load.wait_ms,
-            in_flight: load.in_flight,
-            in_flight_limit: load.in_flight_limit,
-            refused: load.refused,
-        }
-    }
-}
+from_message!(BillingLoad => BillingLoad {
+    is_slow, is_down, calls_per_second, latency_ms, queued, wait_ms, in_flight, in_flight_limit, refused
+});
 
 impl BillingLoad {
     /// Returns the state and the figures for people, such as `slow: 480 answers a second in 21 ms, 3000 queued for up to 6200 ms`.
     fn in_words(self, is_failing: bool) -> String {
-        let BillingLoad {
-            is_slow,
-            is_down,
-            calls_per_second,
-            latency_ms,
-            queued,
-            wait_ms,
-            in_flight,
-            in_flight_limit,
-            refused,
-        } = self;
         let load = v1::BillingLoad {
-            is_slow,
-            is_down,
-            calls_per_second,
-            latency_ms,
-            queued,
-            wait_ms,
-            in_flight,
-            in_flight_limit,
-            refused,
+            is_slow: self.is_slow,
+            is_down: self.is_down,
+            calls_per_second: self.calls_per_second,
+            latency_ms: self.latency_ms,
+            queued: self.queued,
+            wait_ms: self.wait_ms,
+            in_flight: self.in_flight,
+            in_flight_limit: self.in_flight_limit,
+            refused: self.refused,
         };
-        let state = match (is_down, is_slow) {
+        let state = match (self.is_down, self.is_slow) {
             (true, _) => "down: ",
             (false, true) => "slow: ",
             (false, false) => "",

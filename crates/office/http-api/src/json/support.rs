@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use proto::v1::{self, ReportedRoleKind};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+use verdict::StatusAnswer;
 
 use super::ClusterStatus;
 
@@ -50,11 +51,9 @@ text_enum! {
     }
 }
 
-type ManagerAnswer = (String, Result<v1::NodeStatus, String>);
-
 impl SupportArchive {
     /// Lists each process once, and names the parts of the cluster that have no report.
-    pub fn of(mut managers: Vec<ManagerAnswer>, collected: Vec<v1::CollectedReports>) -> SupportArchive {
+    pub fn of(mut managers: Vec<StatusAnswer>, collected: Vec<v1::CollectedReports>) -> SupportArchive {
         managers.iter_mut().filter_map(|(_, answer)| answer.as_mut().ok()).for_each(remove_reasons);
         let mut missing = manager_parts(&managers);
         let status = ClusterStatus::of(managers);
@@ -114,7 +113,7 @@ fn remove_reasons(status: &mut v1::NodeStatus) {
 }
 
 /// Names a silent manager by its address if no other manager lists it.
-fn manager_parts(managers: &[ManagerAnswer]) -> Vec<SupportPart> {
+fn manager_parts(managers: &[StatusAnswer]) -> Vec<SupportPart> {
     let members =
         managers.iter().filter_map(|(_, answer)| answer.as_ref().ok()).flat_map(|status| &status.members);
     let names: BTreeMap<_, _> = members.map(|member| (&member.grpc, &member.name)).collect();

@@ -12,6 +12,8 @@ use presence::compositor::SourceOrigin;
 use presence::status::Status;
 use proto::v1;
 
+use crate::view::stated;
+
 /// The length of a step, in milliseconds. The days of every time zone have a whole number of steps.
 pub const STEP: u64 = 5 * 60 * 1_000;
 
@@ -36,7 +38,7 @@ impl Timeline {
         let mut sources = Vec::<(&str, Status)>::new();
         for (place, change) in changes.iter().enumerate() {
             sources.retain(|(source, _)| *source != change.source);
-            sources.extend(stated(change).map(|status| (&*change.source, status)));
+            sources.extend(stated(&change.status, &change.basic).map(|status| (&*change.source, status)));
             let until = changes.get(place + 1).map_or(now, |next| next.at);
             if let Some(status) = decided(&sources) {
                 self.add_span(change.at..until, status);
@@ -66,14 +68,6 @@ impl Timeline {
 pub fn begin_of(day: Date, zone: &TimeZone) -> u64 {
     day.to_zoned_datetime(zone.clone())
         .map_or(0, |begin| begin.timestamp().as_millisecond().try_into().unwrap_or(0))
-}
-
-fn stated(change: &v1::Change) -> Option<Status> {
-    Status::parse(&change.status).or(match &*change.basic {
-        "open" => Some(Status::Available),
-        "closed" => Some(Status::Unreachable),
-        _ => None,
-    })
 }
 
 /// Do not disturb and calls come first, then the last choice of the person, then the status with the highest precedence. A choice

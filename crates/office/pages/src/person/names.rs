@@ -9,8 +9,8 @@ use placement::PresentityKey;
 use proto::v1;
 
 use crate::language::{Phrase, t};
-use crate::operator::in_domain;
 use crate::view::{is_number, short};
+use crate::wall;
 
 /// The colleagues that a field suggests. The name of any other colleague can be typed.
 const MAX_SUGGESTED: u32 = 500;
@@ -160,7 +160,7 @@ impl ColleagueNames {
     ) -> Result<ColleagueNames, ApiError> {
         let domain = who.domain().to_owned();
         // The operator would also find the people of other tenants.
-        let caller = in_domain(caller, &domain);
+        let caller = wall::reader(caller, &domain, &[]);
         let request = v1::FindPeopleRequest {
             search: search.to_owned(),
             addresses,

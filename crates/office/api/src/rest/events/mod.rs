@@ -9,11 +9,8 @@
 mod event_id;
 
 use std::convert::Infallible;
-use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::rejection::QueryRejection;
-use axum::extract::{Query, State as Shared};
 use axum::http::HeaderMap;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
@@ -24,6 +21,7 @@ use placement::PresentityKey;
 use presence::position::Position;
 use proto::v1;
 
+use super::input::{Parameters, Shared, parameters};
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::follow::{IfUnavailable, documents};
@@ -48,9 +46,9 @@ struct Wanted {
 
 /// `GET /v1/events?presentity={uri}[&presentity={uri}...][&after={id}][&unavailable=true]`.
 pub async fn follow(
-    Shared(service): Shared<Arc<ApiService>>,
+    service: Shared,
     caller: Caller,
-    query: Result<Query<Vec<(String, String)>>, QueryRejection>,
+    query: Parameters<Vec<(String, String)>>,
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
     let Wanted { presentities, after, if_unavailable } = parse(query, &service)?;
@@ -80,13 +78,8 @@ pub fn response(events: impl Stream<Item = Event> + Send + 'static) -> Response 
     ([UNBUFFERED], Sse::new(events).keep_alive(keep_alive)).into_response()
 }
 
-fn parse(
-    query: Result<Query<Vec<(String, String)>>, QueryRejection>,
-    service: &ApiService,
-) -> Result<Wanted, ApiError> {
-    let Query(pairs) = query.map_err(|error| {
-        ApiError::bad_request(error.body_text(), "percent-encode the parameters as UTF-8")
-    })?;
+fn parse(query: Parameters<Vec<(String, String)>>, service: &ApiService) -> Result<Wanted, ApiError> {
+    let pairs = parameters(query, "percent-encode the parameters as UTF-8")?;
     let mut presentities = Vec::new();
     let mut after = None;
     let mut if_unavailable = IfUnavailable::Refuse;
