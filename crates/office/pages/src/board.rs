@@ -55,16 +55,8 @@ pub struct Board {
 
 impl Board {
     /// Opens a board for a request that was counted. A person whose status does not arrive in time is shown as unknown.
+    /// `slots` are those of the addresses that are parking slots.
     pub async fn open(
-        pages: &Pages,
-        caller: &Caller,
-        people: Arc<[PresentityKey]>,
-    ) -> Result<Board, ApiError> {
-        Board::with_slots(pages, caller, people, Vec::new()).await
-    }
-
-    /// Opens a board on which some of the addresses are parking slots.
-    pub async fn with_slots(
         pages: &Pages,
         caller: &Caller,
         people: Arc<[PresentityKey]>,

@@ -132,7 +132,7 @@ async fn page(pages: Shared, visitor: Visitor, headers: HeaderMap, query: Fields
     let caller = &search.scope(visitor.logged_in()?);
     let listing = if search.of.is_empty() {
         let found = Found::by(&pages, caller, &search, favourites(&headers)).await?;
-        let board = Board::open(&pages, caller, distinct(found.addresses())).await?;
+        let board = Board::open(&pages, caller, distinct(found.addresses()), Vec::new()).await?;
         found.with_statuses(&board, &search)
     } else {
         Listing::of(&Selection::of(&pages, caller, &wall::addresses(&query)).await?, &search)
@@ -183,7 +183,7 @@ async fn events(pages: Shared, visitor: Visitor, headers: HeaderMap, query: Fiel
     addresses
         .extend(present(everybody?.people).iter().map(|person| PresentityKey::restored(&person.address)));
     addresses.extend_from_slice(&slots);
-    let board = Board::with_slots(&pages, caller, distinct(addresses), slots).await?;
+    let board = Board::open(&pages, caller, distinct(addresses), slots).await?;
     board.events(pages.0, visitor, &query)
 }
 

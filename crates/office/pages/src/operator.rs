@@ -52,7 +52,8 @@ pub async fn subscriptions(pages: Shared, visitor: Visitor, query: Fields) -> An
     let (mut found, mut owners, mut problem) = (v1::WatchersResponse::default(), Vec::new(), String::new());
     if of.is_empty() {
         // A tenant may not see the state of the cluster.
-        let status = pages.service.cluster.status(caller).await.unwrap_or_default();
+        let judged = pages.service.cluster.judged_status(caller).await;
+        let status = judged.map(|(_, status)| status).unwrap_or_default();
         let answered = status.into_iter().filter_map(|(_, answer)| answer.ok());
         owners.extend(answered.map(|node| (node.name.clone(), cluster::sum(&node, |counts| counts.owned))));
     } else {

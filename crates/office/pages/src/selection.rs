@@ -99,7 +99,7 @@ impl Selection {
 
     async fn open(pages: &Pages, caller: &Caller, selected: SelectedPeople) -> Result<Selection, ApiError> {
         let slots = slots_among(&selected);
-        let board = Board::with_slots(pages, caller, selected.people.as_slice().into(), slots).await?;
+        let board = Board::open(pages, caller, selected.people.as_slice().into(), slots).await?;
         selected.check_unread(&board.statuses)?;
         let unnamed = selected.unnamed();
         let SelectedPeople { people, mut sections, lists, .. } = selected;

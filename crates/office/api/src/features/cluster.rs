@@ -28,11 +28,6 @@ pub struct ClusterApi {
 }
 
 impl ClusterApi {
-    /// Returns the status of every manager.
-    pub async fn status(&self, caller: &Caller) -> Result<Vec<StatusAnswer>, ApiError> {
-        Ok(self.judged_status(caller).await?.1)
-    }
-
     /// Returns the status of every manager, without a check of rights. Asks twice if all answer and a group has no leader, because a
     /// planned handover is no fault.
     pub(crate) async fn settled_status(&self) -> Vec<StatusAnswer> {
@@ -51,7 +46,7 @@ impl ClusterApi {
         self.managers.status_within(limit).await
     }
 
-    /// Also returns the verdict.
+    /// Returns the verdict and the status of every manager.
     pub async fn judged_status(&self, caller: &Caller) -> Result<(Verdict, Vec<StatusAnswer>), ApiError> {
         self.judged_within(caller, READ_TIMEOUT).await
     }

@@ -7,7 +7,7 @@ use placement::PresentityKey;
 use proto::{Right, v1};
 use tokio::time::timeout;
 
-use super::feed::{Feed, Outage, TileAccess};
+use super::feed::{Feed, IfUnavailable, Outage, TileAccess};
 use crate::clients::caller::Caller;
 use crate::clients::rights::Rights;
 use crate::error::ApiError;
@@ -56,7 +56,8 @@ impl StatusBoard {
         people: Arc<[PresentityKey]>,
     ) -> Result<StatusBoard, ApiError> {
         let sight = Sight::of_caller(service, caller, &people).await?;
-        let feed = Feed::open(service.managers.clone(), request(caller, &people)).await?;
+        let feed =
+            Feed::open(service.managers.clone(), request(caller, &people), IfUnavailable::Refuse).await?;
         let mut board = StatusBoard::new(caller, people, sight, feed);
         board.changes().await;
         Ok(board)

@@ -43,7 +43,7 @@ pub async fn follow(
         after: after.iter().map(|seen| seen.map(|seen| seen.to_string()).unwrap_or_default()).collect(),
         program: grant.caller.address(),
     };
-    let feed = Feed::open_with(service.managers.clone(), request, if_unavailable).await?;
+    let feed = Feed::open(service.managers.clone(), request, if_unavailable).await?;
     let states = stream::unfold((feed, permit), async |(feed, permit)| {
         let tiles = feed.next().await;
         let states = tiles.into_iter().map(|(place, tile)| (place, tile.state));

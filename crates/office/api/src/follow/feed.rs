@@ -94,12 +94,7 @@ enum Progress {
 
 impl Feed {
     /// Returns when a manager has accepted the request.
-    pub async fn open(managers: Arc<ManagerClient>, request: v1::FollowBoardRequest) -> Result<Feed, Status> {
-        Feed::open_with(managers, request, IfUnavailable::Refuse).await
-    }
-
-    /// Does the same, with a choice about unavailable documents.
-    pub async fn open_with(
+    pub async fn open(
         managers: Arc<ManagerClient>,
         request: v1::FollowBoardRequest,
         if_unavailable: IfUnavailable,

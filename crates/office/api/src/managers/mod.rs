@@ -25,7 +25,7 @@ use parking_lot::{Mutex, RwLock};
 use placement::{host_port, timeouts};
 use proto::OperationKind::{self, Control, Read, SlowRead, Write, WriteOnce, WriteSeries};
 use proto::v1::{CatalogueVersion, ExportPiece, ExportRequest};
-use proto::{OperationInfo, Unstamped, op};
+use proto::{Unstamped, op};
 use rpc::{EncodedReply, EncodedRequest, OperationCodec, ReceivedStream};
 use tls::InternalTls;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
@@ -229,7 +229,11 @@ impl ManagerClient {
         if !operation.kind.is_write() {
             return self.read_encoded(self.in_turn(), request).await;
         }
-        let stamp = self.stamp(operation, request.message.len(), caller).await?;
+        let clock = self.log_clock().await?;
+        let stamp = match operation.kind {
+            WriteSeries => WriteStamp::of_series(request.message.len(), clock, caller),
+            _ => WriteStamp::new(clock, caller),
+        };
         stamp.metadata.add_to(&mut request.metadata);
         self.write(operation.kind, &stamp, |channel| request.send(channel)).await
     }
@@ -248,20 +252,6 @@ impl ManagerClient {
         let serving = used.iter().filter(|manager| manager.is_serving());
         let answers = serving.map(|manager| timeout(PROBE_TIMEOUT, request.send(manager.channel.clone())));
         join_all(answers).await.into_iter().flatten().flatten().collect()
-    }
-
-    /// Returns the stamp of a write whose request has so many bytes.
-    async fn stamp(
-        &self,
-        operation: OperationInfo,
-        bytes: usize,
-        caller: &Caller,
-    ) -> Result<WriteStamp, Status> {
-        let clock = self.log_clock().await?;
-        if operation.kind == WriteSeries {
-            return Ok(WriteStamp::of_series(bytes, clock, caller));
-        }
-        Ok(WriteStamp::new(clock, caller))
     }
 
     async fn ask<T, F: Attempt<T>>(

@@ -108,7 +108,8 @@ impl Editor for ConnectorsEditor {
             service.connectors.remove(caller, name, &unchanged).await?;
             return Ok(Outcome::done(Done::Removed, PATH, &[]));
         }
-        let connectors = connectors(visit).await?;
+        let listed = service.connectors.list(caller).await?;
+        let connectors: Vec<json::Connector> = listed.into_iter().map(Into::into).collect();
         if name != visit.query.get("name") && connectors.iter().any(|connector| connector.name() == name) {
             return Err(taken("connector", name));
         }
@@ -137,10 +138,6 @@ impl Editor for ConnectorsEditor {
             "Saved. The other system checks the signatures with this secret, which is not shown again.";
         Ok(Outcome::secret(notice.to_owned(), secret))
     }
-}
-
-async fn connectors(visit: &Visit) -> Result<Vec<json::Connector>, ApiError> {
-    Ok(visit.service().connectors.list(visit.caller()).await?.into_iter().map(Into::into).collect())
 }
 
 /// Returns the settings with which the form begins.

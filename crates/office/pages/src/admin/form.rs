@@ -12,6 +12,7 @@ use reasons::ClauseCode;
 use super::link;
 use crate::visitor::{Answer, Fields, capitalised, explained, rendered, sentence};
 
+#[derive(Default)]
 pub struct Form {
     pub base: BasePath,
     /// Of the query; links keep it.
@@ -90,17 +91,7 @@ impl Form {
     }
 
     pub fn noting(notice: impl Into<String>) -> Form {
-        Form {
-            base: BasePath::current(),
-            domain: String::new(),
-            notice: notice.into(),
-            warning: String::new(),
-            secret: String::new(),
-            problem: String::new(),
-            pbx_check: None,
-            typed: Fields::default(),
-            error: None,
-        }
+        Form { base: BasePath::current(), notice: notice.into(), ..Form::default() }
     }
 
     pub fn refused(typed: Fields, error: ApiError) -> Form {

@@ -142,7 +142,7 @@ async fn one(pages: &Pages, caller: &Caller, who: &PresentityKey) -> Result<(Sub
             subject = Subject::Person(Box::new(person));
         }
     }
-    let board = Board::with_slots(pages, caller, Arc::new([who.clone()]), slots).await?;
+    let board = Board::open(pages, caller, Arc::new([who.clone()]), slots).await?;
     let shown = match &subject {
         Subject::Person(person) => shown(&board, 0, person),
         _ => shown(&board, 0, &v1::Person::default()),

@@ -23,6 +23,7 @@ use crate::person::week::{DAYS, WeekHours, day_labels, row_name};
 use crate::view::label;
 
 /// The fields of the call rules on a page.
+#[derive(Default)]
 pub struct CallFields {
     rules: Value,
     stored: BTreeMap<String, String>,
@@ -70,13 +71,7 @@ impl CallFields {
         who: &PresentityKey,
     ) -> Result<CallFields, ApiError> {
         let rules = parsed(&service.documents.get(caller, who, DocumentKind::CallRules).await?);
-        Ok(CallFields {
-            stored: values(&rules),
-            rules,
-            refused: Refused::default(),
-            limits: TargetLimits::default(),
-            names: ColleagueNames::default(),
-        })
+        Ok(CallFields { stored: values(&rules), rules, ..CallFields::default() })
     }
 
     /// Shows a refused form again.
