@@ -208,10 +208,8 @@ async fn end_session(pages: &Pages, visitor: &Visitor) -> Result<(), ApiError> {
     service.gate.count(RequestKind::Write, caller)?;
     let Some(address) = caller.own_address().filter(|_| session.is_stored) else {
         // A copy of the cookie may have been renewed just now, by an instance whose clock is ahead.
-        return Ok(service
-            .readers
-            .end_session(caller, session.id, unix_now() + session.lifetime(unix_now()) + CLOCK_SKEW)
-            .await?);
+        let expires = unix_now() + session.lifetime(unix_now()) + CLOCK_SKEW;
+        return Ok(service.readers.end_session(caller, session.id, expires).await?);
     };
     let own = v1::FindPassesRequest {
         rights: Some(of_domain(address.domain())),

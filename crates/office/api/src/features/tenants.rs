@@ -65,12 +65,8 @@ impl TenantApi {
             ));
         }
         let standing = Some(v1::TenantStanding::Removing.into());
-        self.set(
-            caller,
-            v1::SetTenantRequest { name: name.to_owned(), standing, ..Default::default() },
-            condition,
-        )
-        .await
+        let request = v1::SetTenantRequest { name: name.to_owned(), standing, ..Default::default() };
+        self.set(caller, request, condition).await
     }
 
     pub async fn usage_days(

@@ -244,18 +244,13 @@ impl PeopleSelector<'_> {
 
     /// Returns whether a text is the name of a department or of a person in the directory.
     pub async fn is_known(&self, text: &str) -> bool {
-        if self
-            .finds_anybody(v1::FindPeopleRequest { department: text.to_owned(), ..Default::default() })
-            .await
-        {
+        let request = v1::FindPeopleRequest { department: text.to_owned(), ..Default::default() };
+        if self.finds_anybody(request).await {
             return true;
         }
         let Ok(address) = self.service.people.find_name(self.caller, text).await else { return false };
-        self.finds_anybody(v1::FindPeopleRequest {
-            addresses: vec![address.to_string()],
-            ..Default::default()
-        })
-        .await
+        let request = v1::FindPeopleRequest { addresses: vec![address.to_string()], ..Default::default() };
+        self.finds_anybody(request).await
     }
 
     async fn finds_anybody(&self, request: v1::FindPeopleRequest) -> bool {

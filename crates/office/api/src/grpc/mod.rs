@@ -136,10 +136,8 @@ fn no_passwords() -> ApiError {
 impl CallPolicy for Grpc {
     async fn decide(&self, request: Request<DecideRequest>) -> Answer<CallDecision> {
         self.answer("Decide", request, async |caller, message| {
-            self.0
-                .statuses
-                .decide(&caller, &self.0.addresses.presentity(&message.called)?, message.caller)
-                .await
+            let called = self.0.addresses.presentity(&message.called)?;
+            self.0.statuses.decide(&caller, &called, message.caller).await
         })
         .await
     }
@@ -151,10 +149,8 @@ impl Presence for Grpc {
             if message.credentials.is_some() {
                 return Err(no_passwords());
             }
-            self.0
-                .statuses
-                .publish(&caller, &self.0.addresses.presentity(&message.presentity)?, message)
-                .await
+            let presentity = self.0.addresses.presentity(&message.presentity)?;
+            self.0.statuses.publish(&caller, &presentity, message).await
         })
         .await
     }
@@ -164,10 +160,8 @@ impl Presence for Grpc {
             if message.credentials.is_some() {
                 return Err(no_passwords());
             }
-            self.0
-                .statuses
-                .remove(&caller, &self.0.addresses.presentity(&message.presentity)?, &message.source)
-                .await
+            let presentity = self.0.addresses.presentity(&message.presentity)?;
+            self.0.statuses.remove(&caller, &presentity, &message.source).await
         })
         .await
     }
@@ -181,10 +175,8 @@ impl Presence for Grpc {
 
     async fn get(&self, request: Request<GetRequest>) -> Answer<PresentityState> {
         self.answer("Get", request, async |caller, message| {
-            self.0
-                .statuses
-                .get(&caller, &self.0.addresses.presentity(&message.presentity)?, message.consistent)
-                .await
+            let presentity = self.0.addresses.presentity(&message.presentity)?;
+            self.0.statuses.get(&caller, &presentity, message.consistent).await
         })
         .await
     }
@@ -228,10 +220,8 @@ impl Presence for Grpc {
 
     async fn set_document(&self, request: Request<SetDocumentRequest>) -> Answer<Document> {
         self.answer("SetDocument", request, async |caller, message| {
-            self.0
-                .documents
-                .set(&caller, &self.0.addresses.user_or_domain(&message.presentity)?, message)
-                .await
+            let subject = self.0.addresses.user_or_domain(&message.presentity)?;
+            self.0.documents.set(&caller, &subject, message).await
         })
         .await
     }
@@ -239,15 +229,8 @@ impl Presence for Grpc {
     async fn explain(&self, request: Request<ExplainRequest>) -> Answer<Explanation> {
         self.answer("Explain", request, async |caller, message| {
             let watcher = self.0.addresses.presentity(&message.watcher)?;
-            self.0
-                .statuses
-                .explain(
-                    &caller,
-                    &watcher,
-                    &self.0.addresses.presentity(&message.presentity)?,
-                    &message.event,
-                )
-                .await
+            let presentity = self.0.addresses.presentity(&message.presentity)?;
+            self.0.statuses.explain(&caller, &watcher, &presentity, &message.event).await
         })
         .await
     }

@@ -119,12 +119,10 @@ impl Readers {
             let request = v1::CheckSessionRequest { id: id_bytes(id), proof: proof.clone(), is_stored };
             let found = match self.managers.read::<op::CheckSession>(request).await {
                 Ok(found) => found,
-                Err(status) => {
-                    return match status.code() {
-                        Code::Unauthenticated | Code::PermissionDenied => Ok(SessionCheck::Ended),
-                        _ => Err(status.into()),
-                    };
+                Err(status) if matches!(status.code(), Code::Unauthenticated | Code::PermissionDenied) => {
+                    return Ok(SessionCheck::Ended);
                 }
+                Err(status) => return Err(status.into()),
             };
             let lasts = match account {
                 None => true,

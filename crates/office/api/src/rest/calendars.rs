@@ -70,18 +70,12 @@ pub async fn set_calendar(
         let passed_over = calendar.last_read.iter().flat_map(|read| read.passed_over.clone()).collect();
         (calendar, passed_over)
     };
-    let document = calendar.document();
+    let document = Bytes::from(calendar.document());
     let condition = Precondition::read(&headers);
     // An upload may take minutes, in which the token can be revoked.
     let caller = in_own_time(service.gate.identify_again(&caller)).await?;
-    let stored = in_own_time(service.documents.overwrite(
-        &caller,
-        &user,
-        DocumentKind::Calendar,
-        document.into(),
-        &condition,
-    ))
-    .await?;
+    let write = service.documents.overwrite(&caller, &user, DocumentKind::Calendar, document, &condition);
+    let stored = in_own_time(write).await?;
     let mut shown = ShownCalendar::new(calendar, clock::now());
     shown.passed_over = passed_over;
     shown.warning = accounts::warning(&service, user.domain(), vec![user.clone()]).await.to_string();

@@ -43,12 +43,8 @@ pub async fn rules(
         reasons.extend(rules.forbidden_part(&service.people.target_limits(&user).await));
         reasons.extend(service.people.suspended_forwards(&user, &rules).await);
     }
-    Ok((
-        super::warning(&Reason::from_iter(reasons).to_string()),
-        etag(revision(&stored)),
-        written(&stored.document)?,
-    )
-        .into_response())
+    let warning = super::warning(&Reason::from_iter(reasons).to_string());
+    Ok((warning, etag(revision(&stored)), written(&stored.document)?).into_response())
 }
 
 pub async fn set_rules(

@@ -127,9 +127,8 @@ pub async fn sessions(
     caller: Caller,
     Segments(address): Segments<String>,
 ) -> JsonReply<json::PersonSessions> {
-    Ok(listed(
-        service.credentials.sessions(&caller, &service.addresses.person_address(&caller, &address)?).await?,
-    ))
+    let address = service.addresses.person_address(&caller, &address)?;
+    Ok(listed(service.credentials.sessions(&caller, &address).await?))
 }
 
 pub async fn end_sessions(
@@ -137,12 +136,8 @@ pub async fn end_sessions(
     caller: Caller,
     Segments(address): Segments<String>,
 ) -> JsonReply<json::PersonSessions> {
-    Ok(listed(
-        service
-            .credentials
-            .end_sessions(&caller, &service.addresses.person_address(&caller, &address)?, None)
-            .await?,
-    ))
+    let address = service.addresses.person_address(&caller, &address)?;
+    Ok(listed(service.credentials.end_sessions(&caller, &address, None).await?))
 }
 
 pub async fn end_session(
@@ -150,12 +145,8 @@ pub async fn end_session(
     caller: Caller,
     Segments((address, id)): Segments<(String, String)>,
 ) -> JsonReply<json::PersonSessions> {
-    Ok(listed(
-        service
-            .credentials
-            .end_sessions(&caller, &service.addresses.person_address(&caller, &address)?, Some(&id))
-            .await?,
-    ))
+    let address = service.addresses.person_address(&caller, &address)?;
+    Ok(listed(service.credentials.end_sessions(&caller, &address, Some(&id)).await?))
 }
 
 /// Streams the entries, because the log has any length.

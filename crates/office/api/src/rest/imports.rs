@@ -66,12 +66,8 @@ pub async fn import(
         Some(_) => service.imports.import_source(&caller, &query).await?,
     };
     let refusal = refused_rows(&import);
-    let planned = planned(
-        &mut import,
-        columns,
-        query.preview,
-        refusal.as_ref().map(ApiError::refusal).unwrap_or_default(),
-    );
+    let shown_refusal = refusal.as_ref().map(ApiError::refusal).unwrap_or_default();
+    let planned = planned(&mut import, columns, query.preview, shown_refusal);
     if prefers(&headers, NDJSON) {
         return Ok(with_progress(import, planned));
     }

@@ -85,12 +85,8 @@ pub async fn add_person(
         return Err(ApiError::bad_request("a new person needs an `address`", PERSON_HINT));
     }
     let address = service.addresses.new_address(&caller, &set.address)?.to_string();
-    Ok(changed(
-        service
-            .people
-            .set(&caller, v1::PersonFields { address, ..set.into() }, true, Precondition::NONE)
-            .await?,
-    ))
+    let fields = v1::PersonFields { address, ..set.into() };
+    Ok(changed(service.people.set(&caller, fields, true, Precondition::NONE).await?))
 }
 
 pub async fn change_person(

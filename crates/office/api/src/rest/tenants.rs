@@ -52,10 +52,8 @@ pub async fn set_tenant(
 ) -> TaggedReply<json::Tenant> {
     service.gate.access.check::<op::SetTenant>(&caller)?;
     let set = body(sent, r#"send {"domains": ["acme.example"], "forbidden_targets": ["00*"]}"#)?;
-    service
-        .tenants
-        .set(&caller, v1::SetTenantRequest { name: name.clone(), ..set.into() }, &condition)
-        .await?;
+    let request = v1::SetTenantRequest { name: name.clone(), ..set.into() };
+    service.tenants.set(&caller, request, &condition).await?;
     // The change is stored, so the answer must not be 503.
     tenant(service, caller, Segments(name)).await.map_err(|_| ApiError::timed_out())
 }

@@ -184,11 +184,8 @@ async fn chosen(visit: &Visit, scope: &Scope) -> Result<Option<(String, Vec<Pres
                 .await?;
             let details = service.people.get(visit.caller(), &address).await.unwrap_or_default();
             let person = api::features::people::record(&details).filter(|person| !person.name.is_empty());
-            Ok(Some((
-                person.map_or_else(|| address.to_string(), |person| person.name.clone()),
-                vec![address],
-                1,
-            )))
+            let title = person.map_or_else(|| address.to_string(), |person| person.name.clone());
+            Ok(Some((title, vec![address], 1)))
         }
     }
 }
@@ -200,11 +197,8 @@ async fn changes(
     range: Range<u64>,
 ) -> Result<v1::HistoryResponse, ApiError> {
     let read = |from, to, limit| {
-        visit.service().history.changes(
-            visit.caller(),
-            person,
-            v1::HistoryRequest { from, to, limit, ..Default::default() },
-        )
+        let request = v1::HistoryRequest { from, to, limit, ..Default::default() };
+        visit.service().history.changes(visit.caller(), person, request)
     };
     let within = read(range.start, range.end, MAX_CHANGES).await?;
     if within.changes.len() >= MAX_CHANGES as usize {

@@ -231,13 +231,8 @@ impl Visit {
             let unknown = |_| {
                 ApiError::bad_request(format!("{name:?} is no time zone"), "write one such as Europe/Vienna")
             };
-            return Ok((
-                jiff::tz::db()
-                    .get(name)
-                    .or_else(|_| TimeZoneDatabase::bundled().get(name))
-                    .map_err(unknown)?,
-                name.to_owned(),
-            ));
+            let zone = jiff::tz::db().get(name).or_else(|_| TimeZoneDatabase::bundled().get(name));
+            return Ok((zone.map_err(unknown)?, name.to_owned()));
         }
         Ok(match Offset::from_seconds(-60 * i32::from(minutes_behind)) {
             Ok(offset) if !offset.is_zero() => (TimeZone::fixed(offset), format!("UTC{offset}")),
