@@ -35,7 +35,7 @@ pub enum BadRequest {
     #[error("{0}")]
     Unknown(Problem),
     #[error("`{0}`: {1}")]
-    Field(String, Problem),
+    Field(String, Box<Problem>),
     #[error("`name` is {sent:?}, but the path has {name:?}; leave it out")]
     Name { sent: String, name: String },
     #[error("`domains`: {0:?} is no domain of this token; use {own}", own = .1.join(", "))]
@@ -188,7 +188,7 @@ impl StoredConnector {
             let problem = precise.unwrap_or(vague);
             match problem.key() {
                 key if key.is_empty() => BadRequest::Unknown(problem),
-                key => BadRequest::Field(key, problem),
+                key => BadRequest::Field(key, Box::new(problem)),
             }
         })
     }
