@@ -1,7 +1,7 @@
 //! Why this node has no lease, as far as probes show it.
 //!
-//! A missing heartbeat names no cause: followers send each other none, and a hanging disk ends them as a lost host does. Probes need no
-//! disk, and their answers have the time of each member's syncs.
+//! A missing heartbeat names no cause: followers send each other none, and a leader's hanging disk ends them as a lost host does.
+//! Probes need no disk, and their answers have the time of each member's syncs.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
