@@ -75,7 +75,7 @@ impl Hops {
         self.envelope(flow, &self.own, message)
     }
 
-    /// Wraps a request that the other dispatcher sends back if the flow has ended.
+    /// Wraps a request that the other dispatcher sends back if the flow has ended and has no lasting replacement there.
     pub fn wrap_returnable(&self, flow: &FlowToken, request: &[u8]) -> Bytes {
         self.envelope(flow, &[&self.own, RETURNABLE].concat(), request)
     }

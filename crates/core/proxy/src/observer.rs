@@ -127,29 +127,19 @@ impl Observer {
             }
             Method::Bye => self.hang_up(key, request, phone, by_phone, now),
             Method::Options if !by_phone => self.phones.probed(key, phone, now),
-            Method::Cancel if !by_phone => self.cancel(request.call_id(), Phone::of(phone), now),
+            Method::Cancel if !by_phone => self.cancel(request.call_id(), key, now),
             _ => {}
         }
     }
 
-    /// Handles a request to a phone that the connection `replacement` of its proxy carries, because the connection `ended` has ended.
-    pub fn request_over(
-        &mut self,
-        key: Key,
-        request: &Message,
-        ended: &Flow,
-        replacement: &Flow,
-        now: Instant,
-    ) {
-        // Move the call. Otherwise its connection would count as idle, and a drain would close it.
-        for call in self.calls_where(request.call_id(), |_, call| call.phone == Phone::of(ended)) {
+    /// Moves a call from a proxy's ended connection, which came from `source`, to `replacement`. Otherwise `replacement` would count as
+    /// idle, and be closed during the call.
+    pub fn move_call(&mut self, call_id: &str, source: SocketAddr, replacement: &Flow) {
+        for call in self.calls_where(call_id, |_, call| call.phone.remote == source) {
             if let Some(call) = self.calls.get_mut(&call) {
                 call.phone = Phone::of(replacement);
             }
         }
-        // A CANCEL finds its call by the flow of the responses. Other requests find their user by the flow of the registration.
-        let phone = if request.method() == Method::Cancel { replacement } else { ended };
-        self.request(key, request, phone, false, now);
     }
 
     /// Handles a response for which [`is_of_call`] holds. `by_phone`: the phone sent it.
@@ -365,8 +355,9 @@ impl Observer {
     }
 
     /// The phone shall stop ringing. It confirms that at once, unless it is gone. Other phones may have calls with the same Call-ID.
-    fn cancel(&mut self, call_id: &str, phone: Phone, now: Instant) {
-        for key in self.calls_where(call_id, |_, call| call.phone == phone) {
+    fn cancel(&mut self, call_id: &str, invite: Key, now: Instant) {
+        // A CANCEL has the key of its INVITE. Its flow would not find a call that rings over another connection of the phone's proxy.
+        for key in self.calls_where(call_id, |_, call| call.invite == Some(invite)) {
             self.change(&key, now, |call| call.redirected(now));
         }
     }

@@ -71,7 +71,7 @@ struct SentReport {
 /// The remote end of a flow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Phone {
-    remote: SocketAddr,
+    pub(super) remote: SocketAddr,
     pub(super) connection: u64,
 }
 

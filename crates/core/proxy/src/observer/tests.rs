@@ -511,12 +511,12 @@ fn a_cancelled_call_ends_although_the_phone_is_gone() {
     assert_eq!(lab.states(), ["early"]);
 
     let cancel = message("CANCEL sip:777@lab.test SIP/2.0", "CANCEL", "theirs", "", "");
-    let other = Flow { remote: "192.0.2.8:5062".parse().unwrap(), ..phone() };
-    lab.observer.request(OTHER, &cancel, &other, false, lab.now);
+    lab.observer.request(OTHER, &cancel, &phone(), false, lab.now);
     lab.pass(Duration::from_secs(4));
     assert!(lab.states().is_empty(), "another phone of the group no longer rings");
 
-    lab.observer.request(OTHER, &cancel, &phone(), false, lab.now);
+    let ended_connection = Flow { connection: 7, ..phone() };
+    lab.observer.request(INVITE, &cancel, &ended_connection, false, lab.now);
     lab.pass(Duration::from_secs(4));
 
     assert_eq!(lab.states(), ["ended"]);
@@ -593,12 +593,12 @@ fn a_flow_has_a_call_from_its_ringing_until_its_end() {
 fn a_call_has_the_connection_of_its_proxy_that_carries_it() {
     let replacement = Flow { connection: 8, ..phone() };
     let (mut older, mut newer) = (Lab::new(), Lab::new());
-    let invite = |to| message("INVITE sip:a1@192.0.2.7:5062 SIP/2.0", "INVITE", "theirs", to, "");
+    let invite = message("INVITE sip:a1@192.0.2.7:5062 SIP/2.0", "INVITE", "theirs", "", "");
     let answer = message("SIP/2.0 200 x", "INVITE", "theirs", "ours", "");
 
     older.responds(200, false, "");
-    older.observer.request_over(OTHER, &invite("ours"), &phone(), &replacement, older.now);
-    newer.observer.request_over(OTHER, &invite(""), &phone(), &replacement, newer.now);
+    older.observer.move_call(answer.call_id(), phone().remote, &replacement);
+    newer.observer.request(OTHER, &invite, &phone(), false, newer.now);
     newer.observer.response(OTHER, &answer, &replacement, true, newer.now);
 
     assert_eq!(older.observer.connections_in_calls(), [8].into());

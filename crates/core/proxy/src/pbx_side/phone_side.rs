@@ -46,10 +46,12 @@ impl PbxSide {
             }
             return self.relayed_response(&message, &flow, cx);
         }
-        // The sender has a connection that the proxy has opened. A new connection from here may be refused by a proxy that knows only a
-        // balancer, and if this dispatcher stops, it ends while the call rings.
+        // The sender has a connection that the proxy has opened, but may be about to close it. So the request goes back only if it has no
+        // lasting way from here: a proxy that knows only a balancer may refuse a new connection, and a drain ends it while the call rings.
         if Hops::is_returnable(envelope)
             && cx.presence.has_lost_proxy(&flow, cx.network)
+            && (cx.presence.is_draining
+                || cx.presence.own_connection_to_proxy(&token, message.bytes(), cx.network).is_none())
             && let Some(sender) = self.relay.hops.sender(envelope)
         {
             let returned = self.relay.hops.wrap(&without_connection(&token), message.bytes());
@@ -133,19 +135,15 @@ impl PbxSide {
         // If the phone is gone, so is its call.
         if sent.is_ok() || matches!(message.method(), Method::Bye | Method::Cancel) {
             let to = cx.presence.local.observed_flow(&phone.token);
-            let replacement = sent.as_ref().ok().copied().flatten();
             self.observe(cx, |observer| {
-                match replacement {
-                    Some(replacement) => observer.request_over(*key, message, &to, &replacement, now),
-                    None => observer.request(*key, message, &to, false, now),
-                }
+                observer.request(*key, message, &to, false, now);
                 if *caller == Caller::Phone {
                     observer.request(sender_key(*key), message, from, true, now);
                 }
             });
         }
         // A phone must not get a 430 (RFC 5626 section 11.5).
-        sent.map(drop).map_err(|refusal| {
+        sent.map_err(|refusal| {
             if (refusal, *caller) == (ProxyRefusal::FlowFailed, Caller::Phone) {
                 ProxyRefusal::NoPhone
             } else {
@@ -225,34 +223,38 @@ impl PbxSide {
     /// Sends a request through the dispatcher of the phone's flow. If that flow was the connection of a trusted proxy and has ended, alone
     /// or with its dispatcher, the request goes from here.
     fn deliver_through(
-        &self,
+        &mut self,
         dispatcher: SocketAddr,
         request: &Message,
         token: &FlowToken,
         bytes: Bytes,
         cx: &mut Context,
-    ) -> Result<Option<Flow>, ProxyRefusal> {
+    ) -> Result<(), ProxyRefusal> {
         let here = without_connection(token);
         let envelope = match cx.presence.own_connection_to_proxy(&here, &bytes, cx.network) {
             Some(_) => self.relay.hops.wrap_returnable(token, &bytes),
             None => self.relay.hops.wrap(token, &bytes),
         };
         match cx.network.send_to_dispatcher(dispatcher, envelope) {
-            Ok(()) => Ok(None),
+            Ok(()) => Ok(()),
             Err(Unsent::Gone) if token.transport.reliable() => self.deliver_here(request, &here, bytes, cx),
             Err(_) => Err(ProxyRefusal::FlowFailed),
         }
     }
 
     fn deliver_here(
-        &self,
+        &mut self,
         request: &Message,
         token: &FlowToken,
         bytes: Bytes,
         cx: &mut Context,
-    ) -> Result<Option<Flow>, ProxyRefusal> {
+    ) -> Result<(), ProxyRefusal> {
         let to = deliver::flow_of(token, &cx.presence.local)?;
-        cx.presence.deliver(request, PhoneDelivery { to, bytes }, cx.now, cx.network)
+        let replacement = cx.presence.deliver(request, PhoneDelivery { to, bytes }, cx.now, cx.network)?;
+        if let Some(replacement) = replacement {
+            self.observe(cx, |observer| observer.move_call(request.call_id(), to.remote, &replacement));
+        }
+        Ok(())
     }
 }
 

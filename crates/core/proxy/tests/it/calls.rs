@@ -89,17 +89,20 @@ fn a_connection_at_another_dispatcher_is_reached_in_one_hop() {
 }
 
 #[test]
-fn a_call_takes_its_recorded_connection_then_one_of_the_same_trusted_proxy_at_the_dispatcher_that_got_it() {
+fn a_call_takes_its_recorded_connection_then_a_lasting_one_of_the_same_trusted_proxy() {
     const NAME: &str = "192.168.1.7";
     let edge = |connection| Flow { transport: Transport::Tcp, connection, ..udp("198.51.100.7:40000") };
 
-    // The dispatcher of the Path has a further connection, 9, which must not get the call while the other dispatcher has a way.
-    for (case, recorded, is_gone, name, hops, sent_over) in [
-        ("the recorded connection is open", 7, false, NAME, 1, [Some(7), None]),
-        ("it has ended", CLOSED, false, NAME, 2, [None, Some(8)]),
-        ("its dispatcher is gone", 7, true, NAME, 0, [None, Some(8)]),
-        ("it has ended, and was that of another proxy", CLOSED, false, "192.168.1.8", 1, [None, None]),
-        ("the dispatcher of another proxy is gone", 7, true, "192.168.1.8", 0, [None, None]),
+    // `own` is the dispatcher of the Path. Its state says whether the proxy has a further connection there, which has the number 9.
+    for (case, recorded, state, name, hops, sent_over) in [
+        ("the recorded connection is open", 7, "connected", NAME, 1, [Some(7), None]),
+        ("it is open during a drain", 7, "draining", NAME, 1, [Some(7), None]),
+        ("it has ended, and the proxy is back", CLOSED, "connected", NAME, 1, [Some(9), None]),
+        ("it has ended, and the proxy is not back", CLOSED, "unconnected", NAME, 2, [None, Some(8)]),
+        ("it has ended during a drain", CLOSED, "draining", NAME, 2, [None, Some(8)]),
+        ("its dispatcher is gone", 7, "gone", NAME, 0, [None, Some(8)]),
+        ("it has ended, and was that of another proxy", CLOSED, "connected", "192.168.1.8", 1, [None, None]),
+        ("the dispatcher of another proxy is gone", 7, "gone", "192.168.1.8", 0, [None, None]),
     ] {
         let [mut own, mut other] = [1, 2].map(|number| {
             let trusted_peers = vec![edge(0).remote.ip().into()];
@@ -109,9 +112,14 @@ fn a_call_takes_its_recorded_connection_then_one_of_the_same_trusted_proxy_at_th
             lab
         });
         let (register, _) = own.register(edge(recorded));
-        own.receive(&request("OPTIONS", "sip:lab.test", "edge@lab.test", ""), edge(9));
+        if state != "unconnected" {
+            own.receive(&request("OPTIONS", "sip:lab.test", "edge@lab.test", ""), edge(9));
+        }
+        if state == "draining" {
+            own.proxy.begin_stop();
+        }
         other.register(edge(8));
-        other.sent.are_dispatchers_gone = is_gone;
+        other.sent.are_dispatchers_gone = state == "gone";
         let route = format!("Route: {}, <sip:{name}:5060;lr>\r\n", register.text(Name::Path).unwrap());
 
         other.receive(&request("OPTIONS", CONTACT, "pbx@lab.test", &route), udp(PBX));
