@@ -111,8 +111,8 @@ struct Failures {
     retry_at: Option<Instant>,
     /// The watcher asked for a delay: changes wait for the retry too.
     holds_changes: bool,
-    /// The phone has accepted the NOTIFY of another subscription since the last failure, which has caused a retry at once.
-    follows_accepted: bool,
+    /// The dispatcher through which the phone has accepted the NOTIFY of another subscription since the last failure.
+    accepted_through: Option<SocketAddr>,
     /// When a proxy first reported the dialog as unreachable.
     unreachable_since: Option<Instant>,
 }
@@ -491,12 +491,17 @@ impl Deliveries {
         slow
     }
 
-    /// Does the same for the flow of an answered NOTIFY.
-    pub fn open_answered(&mut self, flow: FlowId, is_accepted: bool) -> Vec<SubscriptionId> {
+    /// Does the same for the flow of an answered NOTIFY. `accepted_through` returns the dispatcher of that NOTIFY if the phone has accepted
+    /// it, and is called only for a failed subscription.
+    pub fn open_answered(
+        &mut self,
+        flow: FlowId,
+        accepted_through: impl Fn() -> Option<SocketAddr>,
+    ) -> Vec<SubscriptionId> {
         let Repeats { slow, failed } = self.closed.open_answered(flow);
         for id in failed {
             if let Some(failures) = self.owned.get_mut(&id).and_then(|delivery| delivery.failures.as_mut()) {
-                failures.follows_accepted = is_accepted;
+                failures.accepted_through = accepted_through();
             }
             self.retry(id);
         }
@@ -563,10 +568,9 @@ impl Deliveries {
         self.owned.get(&id).is_some_and(|delivery| delivery.failures.is_some())
     }
 
-    /// Returns whether the NOTIFY in flight was sent because its phone had accepted another NOTIFY.
-    pub fn follows_accepted(&self, id: SubscriptionId) -> bool {
-        let failures = self.owned.get(&id).and_then(|delivery| delivery.failures.as_ref());
-        failures.is_some_and(|failures| failures.follows_accepted)
+    /// Returns the dispatcher of the accepted NOTIFY that has caused the retry in flight.
+    pub fn accepted_through(&self, id: SubscriptionId) -> Option<SocketAddr> {
+        self.owned.get(&id)?.failures.as_ref()?.accepted_through
     }
 
     /// Returns whether the NOTIFY in flight has this branch.
@@ -584,7 +588,7 @@ impl Deliveries {
         delivery.accepted_since = 0;
         let failures = delivery.failures.get_or_insert_default();
         failures.count += 1;
-        failures.follows_accepted = false;
+        failures.accepted_through = None;
         failures.holds_changes = pause.is_some();
         if let (None, Some(flow)) = (pause, delivery.flow) {
             self.closed.add_failed(flow, id, now);

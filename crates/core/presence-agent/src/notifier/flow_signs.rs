@@ -136,8 +136,8 @@ impl Notifier {
     }
 
     /// Opens the flow of a NOTIFY that its phone has answered.
-    pub(super) fn open_flow(&mut self, flow: FlowId, is_accepted: bool) {
-        for id in self.deliveries.open_answered(flow, is_accepted) {
+    pub(super) fn open_flow(&mut self, flow: FlowId, accepted_through: impl Fn() -> Option<SocketAddr>) {
+        for id in self.deliveries.open_answered(flow, accepted_through) {
             self.retransmit(id);
         }
     }

@@ -606,9 +606,8 @@ impl Notifier {
         else {
             return;
         };
-        let is_refusal =
-            matches!(disposition, Disposition::Unknown | Disposition::Unsupported | Disposition::Unreachable);
-        let may_be_of_proxy = is_refusal && self.has_unproven_way(cx, id, &subscription.dialog);
+        let is_accepted = disposition == Disposition::Delivered;
+        let may_be_of_proxy = !is_accepted && self.has_unproven_way(cx, id, &subscription.dialog);
         let disposition = if may_be_of_proxy { Disposition::Failed } else { disposition };
         let has_ended = subscription.ended.is_some();
         let now = cx.now.monotonic;
@@ -619,7 +618,7 @@ impl Notifier {
         self.note_size_result(cx, id, status);
         if let Some(flow) = opened {
             self.deliveries.closed.remove(flow, id);
-            self.open_flow(flow, disposition == Disposition::Delivered);
+            self.open_flow(flow, || dispatcher_of(cx, id, None).filter(|_| is_accepted));
         }
         let ends = match disposition {
             Disposition::Delivered => {
@@ -660,11 +659,12 @@ impl Notifier {
     }
 
     /// Returns whether the NOTIFY in flight may have missed its phone: the proxy has not chosen its way, and the phone has not just accepted
-    /// a NOTIFY. A refusal may then be that of a proxy which does not know the dispatcher, and ending the subscription would freeze a lamp.
+    /// a NOTIFY through the same dispatcher. A refusal or a time-out may then be caused by a proxy which does not know the dispatcher, and
+    /// ending the subscription would freeze a lamp.
     fn has_unproven_way(&self, cx: &Context<'_>, id: SubscriptionId, dialog: &Dialog) -> bool {
         let Some(((flow, route), hop)) = proxy_route(dialog).zip(NextHop::of(dialog)) else { return false };
         cx.env.ways.is_uninvited(hop.address, &flow, route)
-            && !self.deliveries.follows_accepted(id)
+            && self.deliveries.accepted_through(id) != Some(cx.env.ways.dispatcher_of(hop, dialog))
             && !broken(Mutant::RefusalOnAnyWay)
     }
 
