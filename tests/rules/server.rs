@@ -465,7 +465,7 @@ impl Shell for Lab {
                     return self.wanted_probes.push(report.dispatcher);
                 }
                 self.last_hop = Some(next_hop);
-                match self.deliverer.request(&request, None, &self.local_addresses) {
+                match self.deliverer.request(&request, None, &self.local_addresses, &|_| false) {
                     Ok(delivery) => self.sent.push((delivery.to, parse(delivery.bytes))),
                     Err(refusal) => {
                         let answer = refusal.response(&request).expect("a NOTIFY is well-formed");

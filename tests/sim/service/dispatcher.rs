@@ -97,7 +97,7 @@ impl Dispatcher {
         }
         if has_upstream || vouches {
             let servers = vec![Server::only(vec![names::UPSTREAM])];
-            proxy.set_servers(ServerList::new(vec![Service { transport: Transport::Udp, servers }]));
+            proxy.set_servers_of(0, ServerList::new(vec![Service { transport: Transport::Udp, servers }]));
         }
         let mut dispatcher = Dispatcher {
             proxy,

@@ -68,8 +68,17 @@ impl Forwarder {
         from: &Flow,
         local: &LocalAddresses,
     ) -> Result<Forwarded, ProxyRefusal> {
-        let parameters = ViaParameters { offer: None, flow: String::new() };
-        self.request_with_parameters(request, from, &parameters, local)
+        self.request_with_offer(request, from, None, local)
+    }
+
+    pub fn request_with_offer(
+        &self,
+        request: &Message,
+        from: &Flow,
+        offer: Option<Offer>,
+        local: &LocalAddresses,
+    ) -> Result<Forwarded, ProxyRefusal> {
+        self.request_with_parameters(request, from, &ViaParameters { offer, flow: String::new() }, local)
     }
 
     /// Checks a request, and edits it for a manager (RFC 3261 16.6).
