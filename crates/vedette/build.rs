@@ -1,4 +1,4 @@
-//! Sets `BUILD_COMMIT` and `BUILD_OPT_LEVEL` for `src/build_info.rs`, and the flag of the linker for a small binary.
+//! Sets `BUILD_COMMIT` and `BUILD_OPT_LEVEL` for `src/build_info.rs`, and the flags of the linker for a small binary.
 
 use std::path::Path;
 use std::process::Command;
@@ -8,6 +8,8 @@ use std::{env, fs};
 const DIGITS: usize = 7;
 /// Keeps one copy of functions with the same machine code, such as those of a generic function for types of one size.
 const FOLD_IDENTICAL_CODE: &str = "-Wl,--icf=all";
+/// Stores the relocations as bitmaps, in place of 24 bytes for each pointer. Needs glibc 2.36.
+const PACK_RELOCATIONS: &str = "-Wl,-z,pack-relative-relocs";
 
 fn main() {
     println!("cargo:rerun-if-env-changed=BUILD_COMMIT");
@@ -25,13 +27,16 @@ fn main() {
     );
     let opt_level = env::var("OPT_LEVEL").expect("cargo sets it");
     println!("cargo:rustc-env=BUILD_OPT_LEVEL={opt_level}");
-    if opt_level == "s" && linker_accepts(FOLD_IDENTICAL_CODE) == Some(true) {
-        println!("cargo:rustc-link-arg-bins={FOLD_IDENTICAL_CODE}");
+    for flag in [FOLD_IDENTICAL_CODE, PACK_RELOCATIONS] {
+        if opt_level == "s" && works_here(flag) == Some(true) {
+            println!("cargo:rustc-link-arg-bins={flag}");
+        }
     }
 }
 
-/// Links an empty program as cargo will link the binary. GNU ld, which some toolchains use, would fail the build with a flag of lld.
-fn linker_accepts(flag: &str) -> Option<bool> {
+/// Links an empty program as cargo will link the binary, and runs it. GNU ld, which some toolchains use, would fail the build with a flag of
+/// lld, and an older C library would not load the binary.
+fn works_here(flag: &str) -> Option<bool> {
     let folder = env::var_os("OUT_DIR")?;
     fs::write(Path::new(&folder).join("probe.rs"), "fn main() {}").ok()?;
     let mut rustc = Command::new(env::var_os("RUSTC")?);
@@ -39,7 +44,10 @@ fn linker_accepts(flag: &str) -> Option<bool> {
     rustc.arg("--target").arg(env::var_os("TARGET")?).arg(format!("-Clink-arg={flag}"));
     rustc.args(env::var("RUSTC_LINKER").map(|linker| format!("-Clinker={linker}")));
     rustc.args(env::var("CARGO_ENCODED_RUSTFLAGS").ok()?.split_terminator('\x1f'));
-    Some(rustc.output().ok()?.status.success())
+    if !rustc.output().ok()?.status.success() {
+        return Some(false);
+    }
+    Some(Command::new(Path::new(&folder).join("probe")).output().ok()?.status.success())
 }
 
 /// `git archive` writes the commit into this file (`export-subst` in `.gitattributes`).
