@@ -83,12 +83,12 @@ pub const EXPIRES: &[Setting] = rows! {
 pub const HISTORY: &[Setting] = rows! {
     /// The days that a change is kept; 0 records nothing. A change takes some 7 bytes on each manager's disk, and 75 on its day.
     /// limits.record_bytes limits the size. The latest 32 changes of each presentity within a week are in memory too.
-    "history.keep_days": Time(TimeUnit::Days), default("365");
+    "history.keep_days": Time(TimeUnit::Days), default("365"), alike();
 };
 
 pub const MESSAGES: &[Setting] = rows! {
     /// The days that a message is kept; 0 keeps none.
-    "messages.keep_days": Time(TimeUnit::Days), default("7");
+    "messages.keep_days": Time(TimeUnit::Days), default("7"), alike();
 };
 
 pub const LOG: &[Setting] = rows! {

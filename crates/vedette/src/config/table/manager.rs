@@ -52,7 +52,7 @@ pub const SETTINGS: &[Setting] = rows! {
     /// The prefix of a code that sets a status by a call (INVITE), a MESSAGE or a voice menu (HTTP). The digit after it selects the status:
     /// 1 unavailable, 2 available, 3 away, 4 chat, 5 do not disturb, 6 custom. A MESSAGE is sent to the code (*485), or to the sender's own
     /// address with the code as its text. Empty turns it off.
-    "manager.feature_code": Text, default(r#""*48""#), read_by(Reader::DISPATCHER_AND_MANAGER);
+    "manager.feature_code": Text, default(r#""*48""#), read_by(Reader::DISPATCHER_AND_MANAGER), alike();
     /// Whether a P-Asserted-Identity (RFC 3325) replaces the digest. Dispatchers remove the header from all requests except those of
     /// their trusted_peers. Set it to false if another proxy that does not do this connects to the managers.
     "manager.trust_asserted_identity": Switch, default("true");
@@ -66,9 +66,9 @@ pub const SETTINGS: &[Setting] = rows! {
     /// Whether a subscription ends when its watcher does not answer a NOTIFY within 32 s or is reported as unavailable (408, 480), as
     /// RFC 6665 requires. Otherwise it stays until it expires, and the NOTIFY is retried at growing intervals, so that one lost datagram or
     /// a restarting dispatcher ends no subscription.
-    "manager.end_on_timeout": Switch, default("false");
+    "manager.end_on_timeout": Switch, default("false"), alike();
     /// Whether lamps (Event: dialog) tell the users of the same domain who the other party of a call is. Users see it of their own calls.
-    "manager.expose_remote": Switch, default("false");
+    "manager.expose_remote": Switch, default("false"), alike();
     /// Whether a watcher waits for approval if a client has stored the presentity's rules (XCAP) and no rule matches the watcher.
     "manager.confirm_unlisted_watchers": Switch, example("true"), alike();
     /// Whether accounts to which billing gives different tenants are refused each other's presence.
@@ -96,14 +96,14 @@ pub const SETTINGS: &[Setting] = rows! {
     /// Whether a user without a phone shows as reachable if a forward without hours takes all calls then.
     "manager.reachable_by_forward": Switch, default("false"), alike();
     /// A SUBSCRIBE to the mailbox with this name means the subscriber's own mailbox.
-    "manager.voicemail_code": Text, default(r#""*97""#);
+    "manager.voicemail_code": Text, default(r#""*97""#), alike();
     /// Whether registered phones get the state of their mailbox without a SUBSCRIBE.
-    "manager.voicemail_without_subscribe": Switch, default("false");
+    "manager.voicemail_without_subscribe": Switch, default("false"), alike();
     /// What lights lamps besides calls: "do-not-disturb", "forward", "offline", "queue-pause". An entry without `domains` is for all other
     /// domains.
-    "manager.lamps": List(&Table(LAMPS)), example(r#"[{ domains = ["acme.test"], show = ["do-not-disturb", "forward"] }]"#);
+    "manager.lamps": List(&Table(LAMPS)), alike(), example(r#"[{ domains = ["acme.test"], show = ["do-not-disturb", "forward"] }]"#);
     /// Mailboxes that these users may watch besides the owner. `address` is a main address, or a name that is no account.
-    "manager.mailboxes": List(&Table(MAILBOX)), personal(), example(r#"[{ address = "600@acme.test", users = ["101", "102"] }]"#);
+    "manager.mailboxes": List(&Table(MAILBOX)), personal(), alike(), example(r#"[{ address = "600@acme.test", users = ["101", "102"] }]"#);
     /// Addresses and networks besides public ones to which connectors may connect.
     "manager.connector_networks": List(&Text), default("[]");
     /// Addresses and networks besides public ones from which the calendars of users may be read.
