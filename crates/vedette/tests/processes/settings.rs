@@ -35,7 +35,7 @@ fn a_differing_setting_is_a_warning_without_its_value_and_the_printed_settings_a
     });
     assert!(!cluster.ctl(&["status"]).to_string().contains("hunter2"));
 
-    // The start writes the file anew. The second variable only repeats the default.
+    // The start writes the file again. The second variable only repeats the default.
     let variables = [("VEDETTE_MANAGER__AUDIT", "false"), ("VEDETTE_MANAGER__SEPARATE_TENANTS", "true")];
     cluster
         .environments
