@@ -198,6 +198,15 @@ impl CheckedPbx {
         self.control.is_some()
     }
 
+    /// Returns whether the statuses of users change anything at the PBX.
+    pub fn follows_statuses(&self) -> bool {
+        self.control.as_ref().is_some_and(Control::follows_statuses)
+    }
+
+    pub fn writes_do_not_disturb(&self) -> bool {
+        self.control.as_ref().is_some_and(Control::writes_do_not_disturb)
+    }
+
     pub fn has_same_control(&self, other: &CheckedPbx) -> bool {
         self.control == other.control && self.label() == other.label()
     }

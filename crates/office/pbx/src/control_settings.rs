@@ -15,7 +15,6 @@ use presence::status::Status;
 use proxy::upstream::locate::Destination;
 use serde::{Deserialize, Serialize};
 
-use crate::checked::CheckedPbx;
 use crate::values::{BadPbx, PbxLimits, account, guarded, invalid, is_host};
 
 /// A control link with valid settings.
@@ -166,12 +165,9 @@ impl Control {
             ControlProtocol::EventSocket(settings) => Box::new(SwitchSession::new(settings.clone())),
         }
     }
-}
 
-impl CheckedPbx {
     pub fn writes_do_not_disturb(&self) -> bool {
-        let Some(control) = &self.control else { return false };
-        match &control.protocol {
+        match &self.protocol {
             ControlProtocol::Ami(settings) => settings.lamps.as_ref().is_some_and(|lamps| {
                 lamps.device.is_some() && lamps.statuses.contains(&Status::DoNotDisturb)
             }),
@@ -179,10 +175,8 @@ impl CheckedPbx {
         }
     }
 
-    /// Returns whether the statuses of users change anything at the PBX.
     pub fn follows_statuses(&self) -> bool {
-        let Some(control) = &self.control else { return false };
-        match &control.protocol {
+        match &self.protocol {
             ControlProtocol::Ami(settings) => settings.follows_statuses(),
             ControlProtocol::EventSocket(settings) => !settings.lamps.is_empty(),
         }
