@@ -58,6 +58,10 @@ impl GroupLog {
         self.members().filter(|node| self.votes(*node))
     }
 
+    pub fn has_real_replica(&self, node: usize) -> bool {
+        matches!(self, GroupLog::Real(log) if log.replica(node).is_some())
+    }
+
     pub fn votes(&self, node: usize) -> bool {
         match self {
             GroupLog::Model(log) => log.votes(node),

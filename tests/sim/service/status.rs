@@ -7,7 +7,7 @@ use presence_agent::shard::Level;
 use verdict::{GroupReport, ManagerReport, Observations, ObservedMember};
 
 use super::replica::Place;
-use crate::names::{MANAGERS, VERSION, group_id, group_number, node_id};
+use crate::names::{MANAGERS, VERSION, group_id, node_id};
 use crate::world::World;
 
 /// A fault of the reports, which the invariants of the verdict must find.
@@ -66,16 +66,16 @@ impl World {
     fn manager_report(&mut self, node: usize) -> ManagerReport {
         let mut groups: Vec<_> =
             self.places_at(node).into_iter().map(|place| self.group_report(place)).collect();
-        // The model of the log lets a moved replica vote before its agent is opened. A manager reports every log in which it votes.
-        for (group, replicas) in &self.topology.published.replicas {
-            let number = group_number(*group);
-            let votes = self.groups.get(number).is_some_and(|group| group.log.votes(node));
-            if votes
-                && replicas.voters.contains(&node_id(node))
+        // A replica that has moved or is split off votes, and may lead, before its agent is opened. A manager reports every log that it has.
+        for (number, group) in self.groups.iter().enumerate() {
+            let placed = self.topology.published.replicas.get(&group_id(number));
+            let is_placed = placed.is_some_and(|replicas| replicas.voters.contains(&node_id(node)));
+            if group.log.votes(node)
+                && (is_placed || group.log.has_real_replica(node))
                 && !self.managers[node].replicas.contains_key(&number)
             {
                 groups.push(GroupReport {
-                    group: group.0,
+                    group: group_id(number).0,
                     leaderless_for: Some(Duration::ZERO),
                     ..GroupReport::default()
                 });
