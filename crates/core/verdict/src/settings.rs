@@ -52,6 +52,12 @@ fn difference(reports: &[Reported<'_>]) -> Option<String> {
             }
         }
         if !different.is_empty() {
+            // The fewer managers come first, so that the sentence does not depend on the order of the reports.
+            if different.len() > same.len() {
+                std::mem::swap(&mut different, &mut same);
+            }
+            same.sort_unstable();
+            different.sort_unstable();
             let same = words::some(same.into_iter());
             let different = words::some(different.into_iter());
             return Some(format!(
