@@ -109,6 +109,7 @@ kinds! {
     ManagerDown "manager_down" Fault,
     ReplicaBehind "replica_behind" Fault,
     ManagerCutOff "manager_cut_off" Fault,
+    ManagersApart "managers_apart" Fault,
     ManagerNotServing "manager_not_serving" Fault,
     Shortage "shortage" Fault,
     StandbyDown "standby_down" Fault,
@@ -206,6 +207,7 @@ impl FindingKind {
                 | ManagerDown
                 | ReplicaBehind
                 | ManagerCutOff
+                | ManagersApart
                 | ManagerNotServing
                 | StandbyDown
                 | Joining

@@ -5,10 +5,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::findings::{ClusterVerdict, Finding, FindingKind};
-use crate::groups::MAX_LAG;
+use crate::findings::{ClusterVerdict, Finding, FindingKind, ServicePart};
+use crate::groups::{GroupState, Leadership, MAX_LAG};
 use crate::observations::{GroupReport, ManagerReport, Observations, ObservedMember};
-use crate::words;
+use crate::{processes, words};
 
 /// From this time of a sync on, the remedy names the disk as the cause.
 const SLOW_SYNC: Duration = Duration::from_millis(100);
@@ -86,11 +86,63 @@ pub fn name_slow_leaders(observations: &Observations, verdict: &mut ClusterVerdi
     }
 }
 
+/// Names one of the last two managers only for a cause of its own. A missing lease or a failed probe looks the same from both ends of a
+/// link, and no third manager shows which end works. The operator would otherwise restart the only healthy manager.
+pub fn name_last_two(observations: &Observations, groups: &[GroupState<'_>], verdict: &mut ClusterVerdict) {
+    let answering: Vec<_> = observations.reports().filter(|(member, _)| !member.is_standby).collect();
+    let [(one, _), (other, _)] = answering[..] else { return };
+    let findings_before = verdict.findings.len();
+    for (member, report) in &answering {
+        if !has_own_cause(observations, groups, member, report) {
+            verdict.findings.retain(|finding| {
+                finding.part != member.part()
+                    || !matches!(finding.kind, FindingKind::ReplicaBehind | FindingKind::ManagerCutOff)
+            });
+        }
+    }
+    let is_explained = verdict.is_missing(&one.name) || verdict.is_missing(&other.name);
+    if verdict.findings.len() == findings_before || is_explained {
+        return;
+    }
+    let slow_disk = answering
+        .iter()
+        .find_map(|(member, report)| Some(format!("Manager {}: {}", member.name, disk_remedy(report)?)));
+    let cause = slow_disk
+        .as_deref()
+        .unwrap_or("Check the CPU of both, and the delay, the firewall and the MTU between them. A third manager would show which is the cause.");
+    verdict.findings.push(FindingKind::ManagersApart.at(
+        ServicePart::Cluster,
+        format!(
+            "Managers {} and {} do not work together: their link fails, or one is too slow.",
+            one.name, other.name
+        ),
+        format!("Stop neither. {cause}"),
+    ));
+}
+
 /// Returns the remedy that names a manager's disk, if that disk is slow.
 pub fn disk_remedy(report: &ManagerReport) -> Option<String> {
     let sync = report.sync.as_millis();
     (report.sync >= SLOW_SYNC)
         .then(|| format!("A sync of its disk takes {sync} ms: repair or replace the disk."))
+}
+
+/// Returns whether a manager has just started, has a slow disk, lacks entries or a vote, or lacks the dispatchers.
+fn has_own_cause(
+    observations: &Observations,
+    groups: &[GroupState<'_>],
+    member: &ObservedMember,
+    report: &ManagerReport,
+) -> bool {
+    let lacks_copy = |state: &GroupState<'_>| {
+        let Leadership::Led(leader) = state.leadership else { return false };
+        let lacks_vote = state.is_assigned_to(member) && !state.voters.contains(&member.node);
+        lacks_vote || leader.lags.get(&member.node) > Some(&MAX_LAG)
+    };
+    report.is_new
+        || report.sync >= SLOW_SYNC
+        || groups.iter().any(lacks_copy)
+        || processes::unreached_manager(observations, member, report).is_some()
 }
 
 /// Returns whether a follower has a working disk and the entries of a group, and yet no lease from its leader.

@@ -23,6 +23,7 @@ pub fn judge(observations: &Observations, groups: &[GroupState<'_>], verdict: &m
     groups::set_tolerance(groups, verdict);
     all_refusing(observations, verdict);
     half_alive::name_slow_leaders(observations, verdict);
+    half_alive::name_last_two(observations, groups, verdict);
     // During a switchover the standbys are the former voters, and either site can be promoted.
     if !(observations.is_switching_sites && groups.iter().any(GroupState::is_lost)) {
         standby_site(observations, groups, verdict);

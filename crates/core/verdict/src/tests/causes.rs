@@ -81,3 +81,62 @@ fn failing_requests_suggest_no_setting_without_evidence() {
 
     assert!(!verdict.findings[0].remedy.contains("limits."));
 }
+
+#[test]
+fn trouble_between_the_last_two_managers_names_neither() {
+    let symptoms: [fn(&mut Observations); 5] = [
+        |observed| report(observed, 1).without_progress = vec![2],
+        |observed| report(observed, 2).groups[1].leaderless_for = Some(LONG),
+        |observed| report(observed, 1).cannot_reach = vec![2],
+        |observed| report(observed, 2).cannot_reach = vec![1],
+        |observed| {
+            report(observed, 2).cannot_reach = vec![1];
+            dispatcher(observed, 1).silent_for = LONG;
+        },
+    ];
+    for symptom in symptoms {
+        let mut observed = last_two();
+        symptom(&mut observed);
+
+        let verdict = judge(&observed);
+
+        assert_eq!(found(&observed), ["manager_down m3", "managers_apart"]);
+        assert!(verdict.findings[1].text.starts_with("Managers m1 and m2 "));
+        assert_eq!(verdict.tolerance.managers, 0);
+    }
+}
+
+#[test]
+fn one_of_the_last_two_managers_is_named_for_a_cause_of_its_own() {
+    let causes: [fn(&mut Observations); 3] = [
+        |observed| report(observed, 2).sync = Duration::from_millis(300),
+        |observed| report(observed, 1).groups[1].lags.extend([(2, LONG)]),
+        |observed| report(observed, 2).processes = Some(Vec::new()),
+    ];
+    for cause in causes {
+        let mut observed = last_two();
+        report(&mut observed, 1).without_progress = vec![2];
+        report(&mut observed, 2).without_progress = vec![1];
+        cause(&mut observed);
+
+        assert_eq!(found(&observed), ["manager_down m3", "replica_behind m2"]);
+    }
+}
+
+#[test]
+fn the_last_follower_is_not_named_for_the_slow_disk_of_its_leader() {
+    let mut observed = last_two();
+    report(&mut observed, 1).sync = Duration::from_millis(300);
+    report(&mut observed, 1).without_progress = vec![2];
+
+    let verdict = judge(&observed);
+
+    assert_eq!(found(&observed), ["manager_down m3", "managers_apart"]);
+    assert!(verdict.findings[1].remedy.contains("Manager m1: A sync of its disk takes 300 ms"));
+}
+
+fn last_two() -> Observations {
+    let mut observed = cluster("abc", 0);
+    observed.members[2].report = None;
+    observed
+}
