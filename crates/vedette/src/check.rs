@@ -12,7 +12,7 @@ use serde_json::json;
 use tracing::Level;
 use web::Web;
 
-use crate::config::{Listing, Problems, RoleArgs, STAND_IN, Settings, domain, home};
+use crate::config::{Listing, Problems, RoleArgs, STAND_IN, Settings, domain, home, lacks};
 use crate::up;
 
 #[derive(clap::Args)]
@@ -92,7 +92,7 @@ fn examine(args: &Args) -> anyhow::Result<()> {
     }
     match settings.tls.internal_tls() {
         Ok(internal_tls) => settings.internal_tls = internal_tls,
-        Err(error) => problems.refuse("tls".into(), format!("{error:#}")),
+        Err(error) => problems.refuse("tls".into(), error),
     }
     for role in chosen(role, &settings) {
         problems.take(check(role, &settings), ());
@@ -152,11 +152,9 @@ fn check(role: Role, settings: &Settings) -> anyhow::Result<()> {
             Ok(())
         }),
         Role::Auth => settings.auth_config().and_then(|config| Ok(AuthAdapter::check(config)?)),
-        Role::Http | Role::All | Role::Up => settings
-            .http
-            .listen
-            .map(drop)
-            .context("`http.listen` is missing: set it to an address such as 127.0.0.1:8080"),
+        Role::Http | Role::All | Role::Up => settings.http.listen.map(drop).ok_or_else(|| {
+            lacks(&["http.listen"], "`http.listen` is missing: set it to an address such as 127.0.0.1:8080")
+        }),
     };
     problems.take(own, ());
     problems.take(settings.http.metrics_access().map(drop), ());

@@ -45,7 +45,7 @@ pub use manager::{Manager, Member};
 use networks::networks;
 pub use pbxs::PbxFlags;
 use presence_agent::config::Expires;
-pub use problems::{Problems, STAND_IN};
+pub use problems::{Problems, STAND_IN, lacks};
 use serde::Deserialize;
 pub use table::{Reader, readers};
 
@@ -232,7 +232,7 @@ fn read(file: Option<&PathBuf>, overrides: &[String]) -> anyhow::Result<(Setting
     // A refused value is removed, and the rest is read again.
     for _ in 0..MAX_PROBLEMS {
         let Err(problem) = Settings::deserialize(given.clone()) else { break };
-        problems.refuse(problem.key(), misplaced::explain(&problem).in_file(&name));
+        problems.refuse(problem.key(), anyhow::Error::msg(misplaced::explain(&problem).in_file(&name)));
         if !given.remove(&problem) {
             break;
         }
@@ -277,7 +277,7 @@ impl Tls {
             Tls { cert: Some(cert), key: Some(key), ca: Some(ca), name, .. } => {
                 tls::InternalTls::mutual(tls::InternalTlsFiles { cert, key, ca, name }).context("`tls`")?
             }
-            _ => bail!("`tls` is incomplete: set `cert`, `key` and `ca`, or none of them"),
+            _ => bail!(lacks(&["tls"], "`tls` is incomplete: set `cert`, `key` and `ca`, or none of them")),
         };
         Ok(if self.mode == Some(TlsMode::Prefer) { internal_tls.allow_plain() } else { internal_tls })
     }

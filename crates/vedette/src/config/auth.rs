@@ -8,7 +8,7 @@ use auth_adapter::{AccountSource, Rules, http_json};
 use serde::Deserialize;
 use tls::ExternalTlsFiles;
 
-use super::{Problems, Settings, home};
+use super::{Problems, Settings, home, lacks};
 
 /// One of `accounts`, `billing` and `http` is the source of the accounts.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -52,9 +52,10 @@ impl Auth {
         let (files, life) = (self.files()?, self.rules.life);
         let source = match (&self.accounts, &self.billing, &self.http) {
             (None, None, None) => {
-                bail!(
+                bail!(lacks(
+                    &["auth"],
                     "`auth` has no source of accounts: set one of `accounts` (a file), `billing` (a URL) and `http` (a table)"
-                )
+                ))
             }
             (Some(_), None, None) if files.ca.is_some() || files.own.is_some() => {
                 bail!(
@@ -73,7 +74,10 @@ impl Auth {
         let own = match (&self.billing_cert, &self.billing_key) {
             (Some(cert), Some(key)) => Some((cert.clone(), key.clone())),
             (None, None) => None,
-            _ => bail!("one of `auth.billing_cert` and `auth.billing_key` is missing: set both or none"),
+            _ => bail!(lacks(
+                &["auth.billing_cert", "auth.billing_key"],
+                "one of `auth.billing_cert` and `auth.billing_key` is missing: set both or none"
+            )),
         };
         Ok(ExternalTlsFiles { ca: self.billing_ca.clone(), own })
     }

@@ -14,7 +14,7 @@ use sip::Secret;
 use tokio::sync::watch;
 
 use super::advertise::{Advertised, PublicName};
-use super::{Problems, Settings, home, networks};
+use super::{Problems, Settings, home, lacks, networks};
 use crate::descriptors;
 use dispatcher::hep::HepSettings;
 
@@ -111,22 +111,24 @@ impl Settings {
         let (own, mut problems) = (&self.dispatcher, Problems::default());
         let inner = problems.address("dispatcher.inner", own.inner, "managers, such as 127.0.0.1:7000");
         if inner.ip().is_unspecified() && self.advertise.is_none() {
-            problems.add(format!(
+            problems.add_lack(&["advertise"], format!(
                 "`dispatcher.inner` is {inner}, to which no manager can connect: set `advertise` to the address or host of this \
                  machine"
             ));
         }
         if own.listen.is_empty() && own.listeners.is_empty() {
-            problems.add("`dispatcher.listen` and `dispatcher.listeners` are empty: set an address for phones, such as 127.0.0.1:5060");
+            problems.add_lack(&["dispatcher.listen", "dispatcher.listeners"], "`dispatcher.listen` and `dispatcher.listeners` are empty: set an address for phones, such as 127.0.0.1:5060");
         }
-        problems.take(topology::check(&own.directory).context("`dispatcher.directory`"), ());
+        if let Err(error) = topology::check(&own.directory) {
+            problems.add_lack(&["dispatcher.directory"], format!("`dispatcher.directory`: {error}"));
+        }
         let secret = problems.take(self.shared_secret(), Secret::new(""));
         let listeners = problems.take(own.phone_listeners(), Vec::new());
         if let (None, None, Some(listener)) =
             (&own.cert, &own.key, listeners.iter().find(|listener| listener.protocol.over_tls()))
         {
             let address = listener.endpoint.bind;
-            problems.add(format!(
+            problems.add_lack(&["dispatcher.cert", "dispatcher.key"], format!(
                 "the listener {address} uses TLS, but `dispatcher.cert` and `dispatcher.key` are missing: set them to the certificate for phones and its key"
             ));
         }
@@ -221,7 +223,10 @@ impl Dispatcher {
                 let phone_tls = tls::PhoneTls::new("phones", cert.clone(), key.clone());
                 Ok(Some(phone_tls.context("`dispatcher.cert` and `dispatcher.key`")?))
             }
-            _ => bail!("one of `dispatcher.cert` and `dispatcher.key` is missing: set both or none"),
+            _ => bail!(lacks(
+                &["dispatcher.cert", "dispatcher.key"],
+                "one of `dispatcher.cert` and `dispatcher.key` is missing: set both or none"
+            )),
         }
     }
 
@@ -247,9 +252,10 @@ impl Dispatcher {
             (None, None) => {}
             (Some(cert), Some(key)) => tls::ExternalTls::check_client_certificate(cert, key)
                 .context("`dispatcher.client_cert` and `dispatcher.client_key`")?,
-            _ => bail!(
+            _ => bail!(lacks(
+                &["dispatcher.client_cert", "dispatcher.client_key"],
                 "one of `dispatcher.client_cert` and `dispatcher.client_key` is missing: set both or none"
-            ),
+            )),
         }
         let files = tls::ExternalTlsFiles { ca: self.upstream_ca.clone(), own: self.client_certificate() };
         Ok(tls::ExternalTls::for_pbx("upstream", files).ok())
@@ -268,11 +274,14 @@ impl Dispatcher {
 
     fn phone_listeners(&self) -> anyhow::Result<Vec<Listener>> {
         if self.advertise.len() > self.listen.len() {
-            bail!(
-                "`dispatcher.advertise` has {} addresses, and `dispatcher.listen` only {}: write at most one for each, in the same order",
-                self.advertise.len(),
-                self.listen.len()
-            );
+            bail!(lacks(
+                &["dispatcher.listen"],
+                format!(
+                    "`dispatcher.advertise` has {} addresses, and `dispatcher.listen` only {}: write at most one for each, in the same order",
+                    self.advertise.len(),
+                    self.listen.len()
+                )
+            ));
         }
         let listener = |protocol, bind, advertised: Option<&Advertised>| Listener {
             endpoint: Endpoint { bind, advertise: advertised.map(Advertised::address) },
@@ -303,9 +312,12 @@ impl Dispatcher {
             }
             for domain in &domains {
                 if !served.iter().any(|served| served.eq_ignore_ascii_case(domain)) {
-                    bail!(
-                        "`dispatcher.upstreams`: the domain {domain:?} is not served: add it to `domains`, which takes effect at a restart and not at a reload"
-                    );
+                    bail!(lacks(
+                        &["domains"],
+                        format!(
+                            "`dispatcher.upstreams`: the domain {domain:?} is not served: add it to `domains`, which takes effect at a restart and not at a reload"
+                        )
+                    ));
                 }
                 if upstreams.iter().any(|(earlier, _)| earlier.contains(domain)) {
                     bail!(

@@ -10,7 +10,7 @@ use presence_agent::Tenants;
 use serde::Deserialize;
 use web::{MetricsAccess, Rates, Rights, TokenSecret};
 
-use super::{Problems, Settings, domain, home, networks, placeholder, secrets};
+use super::{Problems, Settings, domain, home, lacks, networks, placeholder, secrets};
 use crate::shutdown;
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -154,11 +154,14 @@ impl Settings {
         };
         let tenant = |tenant: &Tenant| {
             if let Some(unknown) = tenant.watched_by.iter().find(|name| !known(name)) {
-                bail!(
-                    "`watched_by` of the tenant {:?} has {unknown:?}, which is neither a tenant nor one of `domains`: \
-                     write the `name` of one of `tenants`, or \"*\" for all",
-                    tenant.name
-                );
+                bail!(lacks(
+                    &["tenants", "domains"],
+                    format!(
+                        "`watched_by` of the tenant {:?} has {unknown:?}, which is neither a tenant nor one of `domains`: \
+                         write the `name` of one of `tenants`, or \"*\" for all",
+                        tenant.name
+                    )
+                ));
             }
             Ok(presence_agent::Tenant {
                 name: tenant.name.clone(),
@@ -206,8 +209,13 @@ impl Settings {
         match self.tenants.iter().find(|known| known.name == tenant) {
             Some(known) => known.domains.iter().map(|domain| self.served(domain)).collect(),
             None => {
-                let domain = self.served(tenant);
-                Ok(vec![domain.context("the name is neither in `tenants` nor in `domains`")?])
+                let unknown = |error| {
+                    lacks(
+                        &["tenants", "domains"],
+                        format!("the name is neither in `tenants` nor in `domains`: {error:#}"),
+                    )
+                };
+                Ok(vec![self.served(tenant).map_err(unknown)?])
             }
         }
     }
@@ -221,7 +229,10 @@ impl Settings {
     fn served(&self, domain: &str) -> anyhow::Result<String> {
         let domain = domain::parse(domain)?;
         if !self.domains.contains(&domain) {
-            bail!("{domain:?} is not one of `domains`: add it there, or correct it");
+            bail!(lacks(
+                &["domains"],
+                format!("{domain:?} is not one of `domains`: add it there, or correct it")
+            ));
         }
         Ok(domain)
     }

@@ -107,7 +107,7 @@ impl Listing {
         }
         // Half of a file has no `domains`, and the default would end the service of every customer.
         if running.has_source("domains") && !self.has_source("domains") {
-            problems.add("`domains` is missing: write the domains that are to be served");
+            problems.add_lack(&["domains"], "`domains` is missing: write the domains that are to be served");
         }
         problems.end()
     }

@@ -17,7 +17,7 @@ use sip::Secret;
 use sip::digest::Algorithm;
 use subscription_manager::{Auth, ManagerConfig, ManagerCustomers};
 
-use super::{Advertise, Problems, Settings, home, networks};
+use super::{Advertise, Problems, Settings, home, lacks, networks};
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(default)]
@@ -139,9 +139,7 @@ impl Settings {
     pub fn manager_config(&self) -> anyhow::Result<(ManagerConfig, OfficeConfig)> {
         let (own, mut problems) = (&self.manager, Problems::default());
         if own.name.is_empty() {
-            problems.add(
-                "`manager.name` is missing: set it to the name of this manager in the cluster, such as manager-1",
-            );
+            problems.add_lack(&["manager.name"], "`manager.name` is missing: set it to the name of this manager in the cluster, such as manager-1");
         }
         let sip = problems.address("manager.sip", own.sip, "dispatchers, such as 127.0.0.1:7101");
         let grpc = problems.address("manager.grpc", own.grpc, "other managers, such as 127.0.0.1:7201");
@@ -150,10 +148,9 @@ impl Settings {
         let known_sip = problems
             .take(advertised(own.advertise_sip.as_deref(), self.advertise.as_ref(), sip), sip.to_string());
         let known_grpc = problems.take(own_address(own, advertise.as_deref(), grpc), grpc.to_string());
-        let data = own
-            .data
-            .clone()
-            .context("`manager.data` is missing: set it to a folder for the log of this node");
+        let data = own.data.clone().ok_or_else(|| {
+            lacks(&["manager.data"], "`manager.data` is missing: set it to a folder for the log of this node")
+        });
         let data = problems.take(data, PathBuf::new());
         let tenants = problems.take(self.tenants(), Tenants::default());
         let secret = problems.take(self.shared_secret(), Secret::new(""));
@@ -260,9 +257,10 @@ fn proxy(own: &Manager) -> anyhow::Result<Option<ProxyRules>> {
     match &own.connector_proxy {
         Some(url) => Ok(Some(ProxyRules::new(url.reveal(), direct, trusted)?)),
         None if direct.is_empty() && trusted.is_empty() => Ok(None),
-        None => bail!(
+        None => bail!(lacks(
+            &["manager.connector_proxy"],
             "`manager.connector_no_proxy` and `manager.connector_proxy_names` have no effect without `manager.connector_proxy`: set it, or remove them"
-        ),
+        )),
     }
 }
 
@@ -270,9 +268,10 @@ fn proxy(own: &Manager) -> anyhow::Result<Option<ProxyRules>> {
 fn authorisation(settings: &Settings) -> anyhow::Result<Auth> {
     let urls = &settings.manager.auth;
     if urls.is_empty() {
-        bail!(
+        bail!(lacks(
+            &["manager.auth"],
             "`manager.auth` is missing: set it to the URL of an auth-adapter, such as http://127.0.0.1:7300, to \"directory\", or to \"open\""
-        );
+        ));
     }
     if *urls == ["open"] {
         return Ok(Auth::Open);
@@ -296,11 +295,14 @@ fn own_address(own: &Manager, advertised: Option<&str>, grpc: SocketAddr) -> any
     let declared = own.members.iter().find(|member| member.name == own.name);
     match declared.map(|member| member.grpc.as_str()).or(advertised) {
         Some(address) => Ok(address.to_owned()),
-        None if grpc.ip().is_unspecified() => bail!(
-            "`manager.grpc` is {grpc}, to which no manager can connect, and `manager.members` has no entry for {}: set \
-             `advertise` to the address or host of this machine",
-            own.name
-        ),
+        None if grpc.ip().is_unspecified() => bail!(lacks(
+            &["advertise", "manager.members"],
+            format!(
+                "`manager.grpc` is {grpc}, to which no manager can connect, and `manager.members` has no entry for {}: set \
+                 `advertise` to the address or host of this machine",
+                own.name
+            )
+        )),
         None => Ok(grpc.to_string()),
     }
 }
@@ -310,9 +312,12 @@ fn check_scheme(auth: &str, settings: &Settings) -> anyhow::Result<()> {
     match (auth.starts_with("https://"), settings.internal_tls.is_plain()) {
         // `tls.mode = "prefer"` allows both.
         _ if !settings.internal_tls.is_plain() && settings.internal_tls.accepts_plain() => Ok(()),
-        (true, true) => bail!(
-            "`manager.auth` is {auth}, but `tls` is not set: set `tls.cert`, `tls.key` and `tls.ca`, or write http://"
-        ),
+        (true, true) => bail!(lacks(
+            &["tls"],
+            format!(
+                "`manager.auth` is {auth}, but `tls` is not set: set `tls.cert`, `tls.key` and `tls.ca`, or write http://"
+            )
+        )),
         (false, false) => bail!(
             "`manager.auth` is {auth}, but `tls` is set, and then the auth-adapter requires TLS: write https://"
         ),
@@ -333,9 +338,12 @@ fn advertised(
         }
         (None, Some(advertise)) => advertise.at("manager.sip", sip),
         (None, None) if sip.ip().is_unspecified() => {
-            bail!(
-                "`manager.sip` is {sip}, to which no dispatcher can connect: set `advertise` to the address or host of this machine"
-            )
+            bail!(lacks(
+                &["advertise"],
+                format!(
+                    "`manager.sip` is {sip}, to which no dispatcher can connect: set `advertise` to the address or host of this machine"
+                )
+            ))
         }
         (None, None) => Ok(sip.to_string()),
     }
@@ -344,9 +352,10 @@ fn advertised(
 fn algorithms(own: &Manager) -> anyhow::Result<Vec<Algorithm>> {
     let Some(names) = &own.algorithms else { return Ok(own.agent.algorithms.clone()) };
     if names.is_empty() {
-        bail!(
+        bail!(lacks(
+            &["manager.algorithms"],
             "`manager.algorithms` is empty, so phones could not authenticate: write one or more of MD5, SHA-256 and SHA-512-256"
-        );
+        ));
     }
     let known = |name: &String| {
         Algorithm::parse(name).with_context(|| {

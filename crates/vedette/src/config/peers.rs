@@ -8,7 +8,7 @@ use proxy::upstream::locate::Destination;
 use serde::Deserialize;
 use subscription_manager::PeerServer;
 
-use super::{Settings, domain, home};
+use super::{Settings, domain, home, lacks};
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -71,9 +71,10 @@ impl Settings {
     pub fn peer_tls(&self) -> anyhow::Result<Vec<tls::PeerTls>> {
         let own = self.dispatcher.client_certificate();
         if self.dispatcher.cert.is_none() && !self.peers.is_empty() {
-            bail!(
+            bail!(lacks(
+                &["dispatcher.cert", "dispatcher.key"],
                 "`peers` needs `dispatcher.cert` and `dispatcher.key`: set them to the certificate that names this service"
-            );
+            ));
         }
         let tls = |(peer, server): (&Peer, PeerServer)| {
             let files = tls::ExternalTlsFiles { ca: peer.ca.clone(), own: own.clone() };

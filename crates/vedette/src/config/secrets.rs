@@ -6,7 +6,7 @@ use anyhow::{Context, bail};
 use sip::Secret;
 use tracing::warn;
 
-use super::{Settings, placeholder};
+use super::{Settings, lacks, placeholder};
 
 /// The shortest secret, in bytes.
 const SHORTEST: usize = 16;
@@ -38,9 +38,12 @@ impl Settings {
                 (false, true) => "has no secret",
                 (false, false) => "has a value that is too short or copied from an example",
             };
-            bail!(
-                "`{key}` {found}: set a random text of at least {SHORTEST} characters, the same for every role of the cluster"
-            );
+            bail!(lacks(
+                &["secret", "secrets", "secret_file"],
+                format!(
+                    "`{key}` {found}: set a random text of at least {SHORTEST} characters, the same for every role of the cluster"
+                )
+            ));
         }
         if texts.len() > MAX_SECRETS {
             bail!(
