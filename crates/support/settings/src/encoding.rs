@@ -25,7 +25,10 @@ const WORKBOOKS: [&[u8]; 2] = [b"PK\x03\x04", b"\xd0\xcf\x11\xe0"];
 /// Returns the text of a file.
 pub fn decode(bytes: &[u8]) -> Result<Decoded<'_>, Problem> {
     if WORKBOOKS.iter().any(|head| bytes.starts_with(head)) {
-        return Err(Problem::new("this is a workbook or an archive, and text is needed: save it as CSV"));
+        return Err(Problem::with_remedy(
+            "this is a workbook or an archive, and text is needed",
+            "save it as CSV",
+        ));
     }
     let marked =
         Encoding::for_bom(bytes).or_else(|| utf_16_without_mark(bytes).map(|encoding| (encoding, 0)));
@@ -35,9 +38,8 @@ pub fn decode(bytes: &[u8]) -> Result<Decoded<'_>, Problem> {
         None => (windows_1252(bytes)?, true),
     };
     if let Some(at) = text.find('\0') {
-        return Err(
-            Problem::new("a NUL character is not allowed: remove it").on_line(line(text.as_bytes(), at))
-        );
+        return Err(Problem::with_remedy("a NUL character is not allowed", "remove it")
+            .on_line(line(text.as_bytes(), at)));
     }
     Ok(Decoded { text: with_line_feeds(text), assumed })
 }

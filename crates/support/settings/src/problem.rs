@@ -61,6 +61,11 @@ impl Problem {
         Problem::of_kind(ProblemKind::Other, reason.into(), String::new())
     }
 
+    /// Returns a problem whose remedy a door can show apart from the fault.
+    pub fn with_remedy(fault: impl Into<String>, remedy: &str) -> Problem {
+        Problem::of_kind(ProblemKind::Other, fault.into(), remedy.to_owned())
+    }
+
     pub(crate) fn of_kind(kind: ProblemKind, fault: String, remedy: String) -> Problem {
         Problem { origin: None, steps: Vec::new(), reason: Reason::Text { kind, fault, remedy } }
     }
@@ -70,6 +75,14 @@ impl Problem {
         match &self.reason {
             Reason::Text { kind, fault, .. } => (*kind, fault),
             Reason::UnknownKey { .. } => (ProblemKind::Other, ""),
+        }
+    }
+
+    /// Returns `None` if there is no remedy apart from the fault.
+    pub fn remedy(&self) -> Option<&str> {
+        match &self.reason {
+            Reason::Text { remedy, .. } if !remedy.is_empty() => Some(remedy),
+            _ => None,
         }
     }
 

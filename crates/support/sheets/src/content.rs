@@ -36,16 +36,20 @@ impl<'a> Content<'a> {
             _ => label,
         };
         let encoding = Encoding::for_label_no_replacement(standard_label.as_bytes()).ok_or_else(|| {
-            Problem::new(format!(
-                "{label:?} is no known encoding: name one such as utf-8, windows-1250 or macintosh"
-            ))
+            Problem::with_remedy(
+                format!("{label:?} is no known encoding"),
+                "name one such as utf-8, windows-1250 or macintosh",
+            )
         })?;
         if workbook::is_workbook(bytes) {
             return Ok(Content::Workbook(bytes));
         }
         let (text, used, has_errors) = encoding.decode(bytes);
         if has_errors {
-            return Err(Problem::new(format!("the file is not in {}: choose another encoding", used.name())));
+            return Err(Problem::with_remedy(
+                format!("the file is not in {}", used.name()),
+                "choose another encoding",
+            ));
         }
         Content::text(text.as_bytes())
     }

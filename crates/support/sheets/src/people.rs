@@ -24,7 +24,6 @@ const MAX_ROWS: usize = 200_000;
 const EXAMPLE_ROWS: usize = 20;
 /// As in `people.proto`, in bytes.
 const MAX_SUPPLIER: usize = 32;
-const NO_NAMES: &str = "no row names a column with the address or the extension: choose which column has it, or begin with a row such as extension,name,department,email";
 
 /// How a file is read.
 #[derive(Default)]
@@ -56,10 +55,10 @@ pub type TextColumn = (&'static str, fn(&mut PersonFields, String));
 
 /// Why no row of a file can be read.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
-#[error("{reason}")]
+#[error("{reason}: {remedy}")]
 pub struct BadSheet {
-    /// With the remedy.
     pub reason: String,
+    pub remedy: String,
     /// The columns, if another choice of their meanings can help.
     pub columns: Vec<SheetColumn>,
 }
@@ -68,28 +67,25 @@ pub struct BadSheet {
 pub fn people(bytes: &[u8], options: &SheetOptions) -> Result<PeopleSheet, BadSheet> {
     let content = match &options.encoding {
         Some(label) => Content::in_encoding(bytes, label)?,
-        None => Content::of(bytes).map_err(|problem| match problem.kind_and_fault() {
-            (settings::ProblemKind::Encoding, fault) => {
-                problem.with_reason(format!("{fault}: choose its encoding, or save the file as UTF-8"))
-            }
-            _ => problem,
-        })?,
+        None => Content::of(bytes).map_err(bad_content)?,
     };
     let Table { columns: mut header, rows: mut later, unread } = table(&content, options)?;
     let first: Vec<_> = later.by_ref().take(EXAMPLE_ROWS).collect();
     first.iter().flatten().for_each(|row| header.take_examples(row));
     let columns: Vec<_> = header.columns.values().cloned().collect();
-    if let Err(reason) = check_choices(&header, &options.chosen) {
-        return Err(BadSheet { reason, columns });
+    if let Err(problem) = check_choices(&header, &options.chosen) {
+        return Err(BadSheet { columns, ..problem.into() });
     }
 
     let mut reader = RowReader { header: &header, options, remarks: Remarks::default() };
     let mut rows = Vec::new();
     for (count, row) in first.into_iter().chain(later).enumerate() {
         if count == MAX_ROWS {
-            return Err(
-                Problem::new(format!("the file has more than {MAX_ROWS} rows: import it in parts")).into()
-            );
+            return Err(Problem::with_remedy(
+                format!("the file has more than {MAX_ROWS} rows"),
+                "import it in parts",
+            )
+            .into());
         }
         match row {
             Ok(row) => rows.extend(reader.read(&row)),
@@ -100,8 +96,8 @@ pub fn people(bytes: &[u8], options: &SheetOptions) -> Result<PeopleSheet, BadSh
         }
     }
     if rows.is_empty() {
-        let reason = "the file has no row with an address: write a row for each person below the header row";
-        return Err(Problem::new(reason).into());
+        let remedy = "write a row for each person below the header row";
+        return Err(Problem::with_remedy("the file has no row with an address", remedy).into());
     }
     if header.first(ColumnMeaning::Phone).is_some() {
         reader.remarks.shared_phones = replace_shared_phones(&mut rows);
@@ -120,6 +116,16 @@ pub fn people(bytes: &[u8], options: &SheetOptions) -> Result<PeopleSheet, BadSh
     Ok(PeopleSheet { rows, columns, supplier: supplier(&header), warnings })
 }
 
+/// An import has a choice of the encoding, which a file of settings lacks.
+fn bad_content(problem: Problem) -> BadSheet {
+    let (kind, _) = problem.kind_and_fault();
+    let mut bad = BadSheet::from(problem);
+    if kind == settings::ProblemKind::Encoding {
+        "choose its encoding, or save the file as UTF-8".clone_into(&mut bad.remedy);
+    }
+    bad
+}
+
 /// Finds the header row.
 fn table<'c>(content: &'c Content<'_>, options: &SheetOptions) -> Result<Table<'c, PeopleHeader>, Problem> {
     let tests: [fn(&PeopleHeader) -> bool; 4] = [
@@ -135,26 +141,33 @@ fn table<'c>(content: &'c Content<'_>, options: &SheetOptions) -> Result<Table<'
             return Ok(table);
         }
     }
-    Err(Problem::new(NO_NAMES))
+    Err(no_names())
 }
 
-fn check_choices(header: &PeopleHeader, chosen: &ColumnChoices) -> Result<(), String> {
+fn no_names() -> Problem {
+    Problem::with_remedy(
+        "no row names a column with the address or the extension",
+        "choose which column has it, or begin with a row such as extension,name,department,email",
+    )
+}
+
+fn check_choices(header: &PeopleHeader, chosen: &ColumnChoices) -> Result<(), Problem> {
     let mut taken = BTreeMap::new();
     for (key, meaning) in chosen.meanings() {
         let Some(column) = header.columns.values().find(|column| column.key == key) else {
-            return Err(format!("the file has no column {key:?}: name a column of its header row"));
+            return Err(Problem::with_remedy(
+                format!("the file has no column {key:?}"),
+                "name a column of its header row",
+            ));
         };
         if let Some(other) = taken.insert(meaning.name(), &column.name)
             && !meaning.is_repeatable()
         {
-            return Err(format!(
-                "{other:?} and {:?} are both chosen as {:?}: choose one",
-                column.name,
-                meaning.label()
-            ));
+            let fault = format!("{other:?} and {:?} are both chosen as {:?}", column.name, meaning.label());
+            return Err(Problem::with_remedy(fault, "choose one"));
         }
     }
-    if header.has_address() { Ok(()) } else { Err(NO_NAMES.to_owned()) }
+    if header.has_address() { Ok(()) } else { Err(no_names()) }
 }
 
 /// In an address book several people have the number of the switchboard. They get their mail addresses instead, or no address. Returns
@@ -210,7 +223,9 @@ fn shortened(text: &str, max: usize) -> String {
 impl From<Problem> for BadSheet {
     fn from(problem: Problem) -> BadSheet {
         let line = problem.line().map(|line| format!("line {line}: ")).unwrap_or_default();
-        BadSheet { reason: format!("{line}{problem}"), columns: Vec::new() }
+        let (_, fault) = problem.kind_and_fault();
+        let remedy = problem.remedy().unwrap_or("correct the file").to_owned();
+        BadSheet { reason: format!("{line}{fault}"), remedy, columns: Vec::new() }
     }
 }
 

@@ -64,8 +64,8 @@ impl Names {
         let mut found = self.names.iter().filter(|(_, name)| known.contains(&name.as_str()));
         match (found.next(), found.next()) {
             (Some((_, first)), Some((_, second))) => {
-                let reason = format!("the columns `{first}` and `{second}` mean the same: keep one");
-                Err(Problem::new(reason).on_line(self.line))
+                let reason = format!("the columns `{first}` and `{second}` mean the same");
+                Err(Problem::with_remedy(reason, "keep one").on_line(self.line))
             }
             (found, _) => Ok(found.map(|(at, _)| *at)),
         }

@@ -46,8 +46,9 @@ fn read_within<C>(
     header: impl Fn(&Row) -> Result<Option<C>, Problem>,
 ) -> Result<Option<Table<'static, C>>, Problem> {
     if bytes.starts_with(COMPOUND_FILE) {
-        return Err(Problem::new(
-            "it is an xls file or has a password: save it as xlsx without a password, or as CSV",
+        return Err(Problem::with_remedy(
+            "it is an xls file or has a password",
+            "save it as xlsx without a password, or as CSV",
         ));
     }
     if unpacked_bytes(bytes, max_bytes).map_err(unreadable)? > max_bytes {
@@ -182,12 +183,15 @@ fn digits(number: f64, format: &str) -> Result<String, &'static str> {
 }
 
 fn unreadable(error: impl std::fmt::Display) -> Problem {
-    Problem::new(format!("it is not a complete xlsx workbook ({error}): save it as xlsx or as CSV"))
+    Problem::with_remedy(format!("it is not a complete xlsx workbook ({error})"), "save it as xlsx or as CSV")
 }
 
 fn too_large(max_bytes: u64) -> Problem {
     let limit = max_bytes >> 20;
-    Problem::new(format!("the workbook has more than {limit} MiB after decompression: save it as CSV"))
+    Problem::with_remedy(
+        format!("the workbook has more than {limit} MiB after decompression"),
+        "save it as CSV",
+    )
 }
 
 #[cfg(test)]

@@ -267,7 +267,7 @@ fn a_file_is_read_in_the_chosen_encoding() {
     };
 
     assert_eq!(read(Some("windows-1250")).unwrap().rows[0].fields.as_ref().unwrap().name(), "Łukasz");
-    assert!(read(None).unwrap_err().reason.contains("choose its encoding"));
+    assert!(read(None).unwrap_err().remedy.contains("choose its encoding"));
     assert!(read(Some("utf-8")).unwrap_err().reason.contains("not in UTF-8"));
     assert!(read(Some("morse")).unwrap_err().reason.contains("no known encoding"));
 }

@@ -49,9 +49,8 @@ impl ImportApi {
             Ok(sheet) => sheet,
             Err(bad) => {
                 *columns = bad.columns;
-                let (reason, remedy) =
-                    bad.reason.rsplit_once(": ").unwrap_or((&bad.reason, "correct the file"));
-                return Err(ApiError::bad_request(reason, format!("{remedy}; nothing was changed")));
+                let hint = format!("{}; nothing was changed", bad.remedy);
+                return Err(ApiError::bad_request(bad.reason, hint));
             }
         };
         if request.is_complete {
