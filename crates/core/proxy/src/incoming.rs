@@ -127,8 +127,8 @@ impl Incoming {
             (Phase::Asked, _) | (Phase::Answered(_), Method::Ack) => vec![Step::Wait],
             // The phone needs the ACK too.
             (Phase::Diverted { answer, .. }, Method::Ack) => {
-                let (answer, pause) = (answer.clone(), T2);
-                self.set(key, Phase::Diverted { answer, pause }, now + REPEATS);
+                let phase = Phase::Diverted { answer: answer.clone(), pause: T2 };
+                self.set(key, phase, now + REPEATS);
                 vec![Step::Deliver(request)]
             }
             (Phase::Answered(answer) | Phase::Diverted { answer, .. }, Method::Invite | Method::Message) => {

@@ -13,52 +13,36 @@ use tracing::{Level, debug, enabled};
 /// As operators write it in `log.level`.
 const TARGET: &str = "subscriptions";
 
+/// Writes a line about a SUBSCRIBE or a PUBLISH, with the fields that identify the request before the given fields.
+macro_rules! lamp_line {
+    ($request:expr, $($fields:tt)*) => {
+        if matches!($request.method(), Method::Subscribe | Method::Publish) {
+            debug!(
+                target: TARGET,
+                call_id = $request.call_id(),
+                presentity = presentity($request),
+                method = $request.method_text(),
+                $($fields)*
+            );
+        }
+    };
+}
+
 pub(super) fn refused(request: &Message, from: &Flow, refusal: &ProxyRefusal) {
     debug!(remote = %from.remote, %refusal, "Refused a phone's request");
-    if is_of_lamp(request) {
-        debug!(
-            target: TARGET,
-            call_id = request.call_id(),
-            presentity = presentity(request),
-            method = request.method_text(),
-            status = refusal.status(),
-            cause = %refusal,
-            "The dispatcher has refused a request"
-        );
-    }
+    lamp_line!(request, status = refusal.status(), cause = %refusal, "The dispatcher has refused a request");
 }
 
 pub(super) fn unanswered(request: &Message, cause: &str) {
-    if is_of_lamp(request) {
-        debug!(
-            target: TARGET,
-            call_id = request.call_id(),
-            presentity = presentity(request),
-            method = request.method_text(),
-            cause,
-            "The dispatcher has left a request unanswered"
-        );
-    }
+    lamp_line!(request, cause, "The dispatcher has left a request unanswered");
 }
 
 pub(super) fn sent_again(request: &Bytes, manager: Option<&str>, limits: &MessageLimits) {
     if enabled!(target: TARGET, Level::DEBUG)
         && let Ok(request) = Message::parse(request.clone(), limits)
-        && is_of_lamp(&request)
     {
-        debug!(
-            target: TARGET,
-            call_id = request.call_id(),
-            presentity = presentity(&request),
-            method = request.method_text(),
-            manager,
-            "The dispatcher has sent a request again"
-        );
+        lamp_line!(&request, manager, "The dispatcher has sent a request again");
     }
-}
-
-fn is_of_lamp(request: &Message) -> bool {
-    matches!(request.method(), Method::Subscribe | Method::Publish)
 }
 
 fn presentity(request: &Message) -> Option<String> {

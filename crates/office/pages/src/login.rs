@@ -264,10 +264,10 @@ fn problem(error: &ApiError) -> String {
 
 /// Returns the new password of a form that has it twice.
 fn new_password(fields: &Fields) -> Result<String, ApiError> {
-    match fields.get("password") == fields.get("again") {
-        true => Ok(fields.get("password").to_owned()),
-        false => Err(ApiError::bad_request(reasons::login_differ(), reasons::login_twice())),
+    if fields.get("password") != fields.get("again") {
+        return Err(ApiError::bad_request(reasons::login_differ(), reasons::login_twice()));
     }
+    Ok(fields.get("password").to_owned())
 }
 
 /// Returns the page to continue at, if it is one of this site.

@@ -65,9 +65,10 @@ pub(crate) async fn split(link: &ApiLink, request: SplitGroupRequest) -> Result<
         )));
     }
     let child = split.child.0;
-    let begun = match [0, child].contains(&request.child) {
-        true => api.members.begin_split(split).await,
-        false => Err(ChangeRefused::OutdatedSplit.into()),
+    let begun = if [0, child].contains(&request.child) {
+        api.members.begin_split(split).await
+    } else {
+        Err(ChangeRefused::OutdatedSplit.into())
     };
     match begun {
         Ok(()) => Ok(SplitInProgress { group: group.0, child }),

@@ -49,13 +49,11 @@ impl NumberRange {
         if !is_ordered || first.starts_with('0') || !is_block && !is_related && range.digits > 3 {
             return Ok(None);
         }
-        let remedy = || reasons::write_number_or_range(&format_args!("{first}{last}"), &range);
-        match is_block {
-            true => Ok(Some(range)),
-            false => {
-                Err(BadInput::new(text, reasons::ambiguous().because(reasons::number_or_range()), remedy()))
-            }
+        if is_block {
+            return Ok(Some(range));
         }
+        let remedy = reasons::write_number_or_range(&format_args!("{first}{last}"), &range);
+        Err(BadInput::new(text, reasons::ambiguous().because(reasons::number_or_range()), remedy))
     }
 
     pub fn count(&self) -> u64 {

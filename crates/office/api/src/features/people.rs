@@ -290,14 +290,16 @@ impl PeopleApi {
         let request = v1::GetPersonRequest { rights: Some(rights.clone()), address: address.to_owned() };
         let details = self.managers.read::<op::GetPerson>(request).await?;
         // An operator can give a person an alias in another tenant.
-        match record(&details)
-            .is_none_or(|person| catalogue::covers(&rights, catalogue::domain_of(&person.address)))
-        {
-            true => Ok(details),
-            false => {
-                Err(ApiError::new(StatusCode::FORBIDDEN, reasons::not_opened(&address), "ask the operator"))
-            }
+        let is_covered = record(&details)
+            .is_none_or(|person| catalogue::covers(&rights, catalogue::domain_of(&person.address)));
+        if !is_covered {
+            return Err(ApiError::new(
+                StatusCode::FORBIDDEN,
+                reasons::not_opened(&address),
+                "ask the operator",
+            ));
         }
+        Ok(details)
     }
 }
 

@@ -123,9 +123,10 @@ impl Reader<'_> {
             groups.push(Hours { dates, days: if days == 0 { ALL_DAYS } else { days }, times });
         }
         // The dates of one group may be meant for the other groups too.
-        match groups.windows(2).any(|pair| pair[0].dates.is_empty() != pair[1].dates.is_empty()) {
-            true => Err(unclear_group()),
-            false => Ok(groups),
+        if groups.windows(2).any(|pair| pair[0].dates.is_empty() != pair[1].dates.is_empty()) {
+            Err(unclear_group())
+        } else {
+            Ok(groups)
         }
     }
 
@@ -137,10 +138,8 @@ impl Reader<'_> {
     fn dates(&mut self) -> Result<Vec<(Date, Date)>, Flaw> {
         let mut dates = Vec::new();
         while let Some(first) = self.rest.date()? {
-            let last = match self.rest.take('-') {
-                true => self.rest.date()?.ok_or(reasons::open_dates())?,
-                false => first,
-            };
+            let last =
+                if self.rest.take('-') { self.rest.date()?.ok_or(reasons::open_dates())? } else { first };
             if last < first {
                 return Err(reasons::dates_reversed().into());
             }
@@ -160,10 +159,8 @@ impl Reader<'_> {
             } else if self.rest.take_word(&["daily", "always"]) {
                 ALL_DAYS
             } else if let Some(first) = self.rest.day() {
-                let last = match self.rest.take('-') {
-                    true => self.rest.day().ok_or(reasons::open_days())?,
-                    false => first,
-                };
+                let last =
+                    if self.rest.take('-') { self.rest.day().ok_or(reasons::open_days())? } else { first };
                 // From Saturday to Monday are three days.
                 days_from(first, (last + DAYS.len() - first) % DAYS.len() + 1)
             } else {
@@ -211,9 +208,10 @@ impl Reader<'_> {
         }
         let (from, to) = (from.minute, to.minute);
         let with = |hours, from, to| (from < to).then(|| Hours { times: vec![Times { from, to }], ..hours });
-        let span: Vec<_> = match first == last && (from <= to || last_date.is_some()) {
-            true => with(first, from, to).into_iter().collect(),
-            false => [with(first, from, DAY), between, with(last, 0, to)].into_iter().flatten().collect(),
+        let span: Vec<_> = if first == last && (from <= to || last_date.is_some()) {
+            with(first, from, to).into_iter().collect()
+        } else {
+            [with(first, from, DAY), between, with(last, 0, to)].into_iter().flatten().collect()
         };
         if span.is_empty() { Err(reasons::span_reversed().into()) } else { Ok(Some(span)) }
     }

@@ -67,9 +67,10 @@ pub async fn find(link: &OfficeLink, request: v1::FindPeopleRequest) -> Result<v
             catalogue::shown(Person { address, addresses, name, department, ..Person::default() })
         }
     });
-    let warning = match selected.is_some() && link.api()?.demux.has_lost_group() {
-        true => reasons::colleague_missing(),
-        false => Reason::default(),
+    let warning = if selected.is_some() && link.api()?.demux.has_lost_group() {
+        reasons::colleague_missing()
+    } else {
+        Reason::default()
     };
     let mut registered = Vec::new();
     if request.with_phones && request.reader.is_none() {
