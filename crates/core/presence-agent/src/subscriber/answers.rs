@@ -198,9 +198,9 @@ impl<K: Clone + Ord> Subscriber<K> {
             _ => RemoteEvent::Active { notify: notify.clone(), occasion },
         };
         let key = key.clone();
-        link.health.failure.take_if(|failure| {
-            link.health.active == 0 || *failure == super::requests::missing_notify(&wanted.topic.to)
-        });
+        if link.health.active == 0 || link.lacks_notify_for.as_deref() == Some(&*wanted.topic.to) {
+            link.health.failure = None;
+        }
         link.health.active += usize::from(wanted.active_since.is_none());
         link.health.absent -= usize::from(std::mem::take(&mut wanted.is_absent));
         wanted.active_since.get_or_insert(now);
@@ -291,6 +291,7 @@ impl<K: Clone + Ord> Subscriber<K> {
                 let remedy = if status < 400 { "; redirects are not followed" } else { "" };
                 // A PBX knows a user by only one of the user's addresses, and a parking slot has no mailbox.
                 if status != 404 || link.health.active == 0 {
+                    link.lacks_notify_for = None;
                     link.health.failure = Some(format!(
                         "{} for {} of {}{remedy}",
                         answer(response, status),

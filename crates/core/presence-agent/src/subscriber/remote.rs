@@ -37,6 +37,8 @@ pub(super) struct Link {
     pub has_served: bool,
     /// No other link tests the account, so OPTIONS does while there is no subscription.
     pub needs_probe: bool,
+    /// The address whose missing NOTIFY is the failure in `health`. A NOTIFY for another address must not clear that failure.
+    pub lacks_notify_for: Option<String>,
 }
 
 /// The order of the requests at one server.
@@ -105,6 +107,7 @@ impl Link {
         self.has_served = false;
         self.health.is_up = None;
         self.health.failure = None;
+        self.lacks_notify_for = None;
     }
 
     /// Counts the last answer of the server to any link. This link may have no request, or wait long for its turn.
@@ -120,6 +123,13 @@ impl Link {
         if self.health.is_up.replace(true) != Some(true) {
             self.health.failure = None;
         }
+    }
+
+    pub fn set_missing_notify(&mut self, to: &str) {
+        let failure =
+            format!("no NOTIFY for {to}; check that it reaches the dispatcher's advertised address");
+        self.health.failure = Some(failure);
+        self.lacks_notify_for = Some(to.to_owned());
     }
 
     pub fn set_down(&mut self, failure: String, now: Instant) {

@@ -170,7 +170,7 @@ impl<K: Clone + Ord> Subscriber<K> {
             }
             Some(Notifies::AfterEachRefresh) => {
                 if let (Some(lost), Purpose::Watch(key)) = (lost, &wanted.purpose) {
-                    link.health.failure = Some(missing_notify(&wanted.topic.to));
+                    link.set_missing_notify(&wanted.topic.to);
                     let key = key.clone();
                     self.events.push_back((key, lost));
                 }
@@ -178,7 +178,7 @@ impl<K: Clone + Ord> Subscriber<K> {
                 self.refresh(number, now);
             }
             None => {
-                link.health.failure = Some(missing_notify(&wanted.topic.to));
+                link.set_missing_notify(&wanted.topic.to);
                 self.restart(number, AFTER_END, lost, now);
             }
         }
@@ -249,8 +249,4 @@ impl<K: Clone + Ord> Subscriber<K> {
         self.set_step(number, step);
         cx.outbox.push(AgentOutput::Send { next_hop: dispatcher, bytes });
     }
-}
-
-pub(super) fn missing_notify(to: &str) -> String {
-    format!("no NOTIFY for {to}; check that it reaches the dispatcher's advertised address")
 }
