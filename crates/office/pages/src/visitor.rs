@@ -28,7 +28,7 @@ use tracing::info;
 
 use super::Pages;
 use super::frame::Frame;
-use super::language::{t, translated};
+use super::language::{in_words_of_pages, t, translated};
 use super::menu;
 use super::session::{Session, User, escape, has_cookie, unix_now};
 
@@ -403,10 +403,9 @@ pub fn explained(error: &ApiError) -> (String, String) {
         StatusCode::FORBIDDEN if is_suspension(error) => {
             (t("error-outage"), sentence(&error.reason_and_remedy()))
         }
-        StatusCode::FORBIDDEN if ABOUT_TOKEN.iter().any(|code| error.reason().has(*code)) => (
-            t("error-forbidden"),
-            capitalised(&translated(error.reason()).replacen("this token ", "this log-in ", 1)),
-        ),
+        StatusCode::FORBIDDEN if ABOUT_TOKEN.iter().any(|code| error.reason().has(*code)) => {
+            (t("error-forbidden"), capitalised(&in_words_of_pages(error.reason())))
+        }
         StatusCode::FORBIDDEN => (t("error-forbidden"), sentence(error.reason())),
         StatusCode::NOT_FOUND => (t("error-not-found"), sentence(&error.reason_and_remedy())),
         _ => (t("error-other"), sentence(&error.reason_and_remedy())),

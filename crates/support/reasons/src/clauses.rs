@@ -55,6 +55,9 @@ clauses! {
         see_calls() = "docs/calls.md describes the rules";
         see_calendars() = "see docs/calendars.md";
         language() = "this language is not offered";
+        reopen_stream() = "open the stream again";
+        resume_stream() = "call again with the last `position` as `after`";
+        import_again() = "import the same file again; stored rows stay as they are";
         reload() = "load the page again";
         not_opened(address) = "this token does not open {address}";
         not_opened_all() = "this token does not open every address";

@@ -81,7 +81,7 @@ impl LiveDocuments {
 
 async fn next_check(service: &ApiService, grant: &Grant) -> Result<(), ApiError> {
     let Some(checked) = service.closing.run_until_cancelled(service.gate.recheck(grant)).await else {
-        return Err(ApiError::busy("this process stops", "call again with the last `position` as `after`"));
+        return Err(ApiError::busy("this process stops", reasons::resume_stream()));
     };
     checked
 }

@@ -115,7 +115,7 @@ impl Live {
     fn check_outage(&mut self) -> Result<(), ApiError> {
         let has_outage = self.states.board.outage().is_some();
         if has_outage && self.had_outage {
-            return Err(ApiError::busy("no manager sends the states", "open the stream again"));
+            return Err(ApiError::busy("no manager sends the states", reasons::reopen_stream()));
         }
         self.had_outage = has_outage;
         Ok(())
@@ -126,7 +126,7 @@ impl Checks {
     /// Waits for the next check. Returns a new board if the lists have other people.
     async fn next(&mut self) -> Result<Option<States>, ApiError> {
         if self.service.closing.run_until_cancelled(sleep(RECHECK)).await.is_none() {
-            return Err(ApiError::busy("this process stops", "open the stream again"));
+            return Err(ApiError::busy("this process stops", reasons::reopen_stream()));
         }
         match self.check().await {
             // The stream lasts while managers or billing do not answer, as a subscription does.
@@ -144,7 +144,10 @@ impl Checks {
         let service = &*self.service;
         let caller = &service.gate.identify_again(&self.caller).await?;
         if caller.rights != self.caller.rights {
-            return Err(ApiError::forbidden("the rights of the token have changed", "open the stream again"));
+            return Err(ApiError::forbidden(
+                "the rights of the token have changed",
+                reasons::reopen_stream(),
+            ));
         }
         if let Some(Rights::User(user)) = &caller.rights {
             service.gate.authorize(Right::ReadState, caller, user).await?;

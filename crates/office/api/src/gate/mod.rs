@@ -185,7 +185,7 @@ impl ApiGate {
         let users = async { self.users(&self.identify_again(&grant.caller).await?, &grant.addresses).await };
         match users.await {
             Ok(users) if users != grant.users => {
-                Err(ApiError::busy("a followed address has another owner", "open the stream again"))
+                Err(ApiError::busy("a followed address has another owner", reasons::reopen_stream()))
             }
             Err(refusal) if matches!(refusal.status(), StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) => {
                 Err(refusal)

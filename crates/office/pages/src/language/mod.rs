@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use api::config::ApiStartError;
 use fluent_bundle::{FluentArgs, FluentValue};
-pub use refusals::translated;
+pub use refusals::{in_words_of_pages, translated};
 use texts::{ENGLISH, GERMAN, Texts};
 
 const MAX_FILES: usize = 32;

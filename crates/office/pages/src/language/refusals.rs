@@ -11,10 +11,12 @@ use super::{Language, t};
 
 /// Returns a reason in the current language. The pages of administrators keep the words of the API and the manual.
 pub fn translated(reason: &Reason) -> String {
-    let Language { texts, offered } = Language::current();
-    if offered.0.is_empty() {
-        return reason.to_string();
-    }
+    if Language::current().offered.0.is_empty() { reason.to_string() } else { in_words_of_pages(reason) }
+}
+
+/// Returns a reason by the texts of the current language, also on the pages of administrators.
+pub fn in_words_of_pages(reason: &Reason) -> String {
+    let texts = Language::current().texts;
     let mut result = String::new();
     let mut clauses = reason.0.iter().peekable();
     while let Some(clause) = clauses.next() {

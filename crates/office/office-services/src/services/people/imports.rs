@@ -220,7 +220,7 @@ fn store_in_task(
             Err(status) => Err(refused(
                 Code::FailedPrecondition,
                 format!("the import stopped after {done} of {all} people: {}", status.message()),
-                "import the same file again; stored rows stay as they are",
+                reasons::import_again(),
             )),
         };
         let _ = sender.send(last);
