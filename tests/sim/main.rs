@@ -169,12 +169,15 @@ fn every_seed_keeps_the_deadlines_beside_a_part_that_is_half_alive() {
 #[test]
 fn a_list_is_served_in_time_behind_a_leader_that_passes_only_small_messages() {
     let fault = half_alive::HalfAliveFault::OnlySmallMessages;
-    let case =
-        HalfAliveCase { fault, role: half_alive::Role::Leader, second: Some(half_alive::Role::Leader) };
+    let [leader, follower] = [half_alive::Role::Leader, half_alive::Role::Follower];
+    // The follower of the first group leads another group.
+    for (seed, role, second) in [(1170, leader, Some(leader)), (13350, follower, None)] {
+        let case = HalfAliveCase { fault, role, second };
 
-    let runs = run_each(&[1170], |_| Options { half_alive: Some(case), ..Options::default() });
+        let run = world::run(seed, Options { half_alive: Some(case), ..Options::default() });
 
-    assert!(runs[&1170].violation.is_none());
+        assert_eq!(run.violation.map(|violation| violation.to_string()), None, "seed {seed}");
+    }
 }
 
 #[test]

@@ -8,11 +8,8 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::groups::forwarder::ProposalClient;
-use crate::leadership::speeds::SpeedReport;
+use crate::leadership::speeds::{PROBE_EVERY, SpeedReport};
 use crate::peers::Peers;
-
-/// The heartbeat intervals from one probe to the next.
-const PROBE_EVERY: u32 = 5;
 
 /// Probes the members of this site. Never returns.
 pub async fn probe_members(peers: Peers, client: ProposalClient, heartbeat: Duration) {

@@ -307,6 +307,11 @@ impl LeaderState {
         self.known.lock().progress.resigns()
     }
 
+    /// See [`MemberProgress::refuses_successor`].
+    pub fn refuses_successor(&self) -> bool {
+        self.known.lock().progress.refuses_successor()
+    }
+
     pub fn lease_length(&self) -> Duration {
         self.timings.lease()
     }

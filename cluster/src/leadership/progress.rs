@@ -6,8 +6,9 @@
 //! | a follower | it lacks records or answers that a majority had two ticks ago, or its proposals do not reach the leader | the leader grants it no lease, and reports it as silent |
 //! | a follower | it lastingly lacks the end of the leader's log, without which it has no lease | the same |
 //! | the leader | a majority without it would commit much faster (`speeds`) | it resigns: it sends nothing, so the followers elect another leader |
+//! | the leader | its links are the cause | it also answers nothing for a moment, so the next leader takes over as from a dead leader |
 //!
-//! A duty moves only to members that can do it better, so no leader changes when all are slow. Both consequences are silences, which the rules of
+//! A duty moves only to members that can do it better, so no leader changes when all are slow. All consequences are silences, which the rules of
 //! `lease` make safe.
 //!
 //! Times are counted in ticks of the heartbeat. A leader that is short of CPU time has fewer ticks, and so is more patient. This type reads
@@ -16,7 +17,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use placement::NodeId;
+use placement::{NodeId, timeouts};
 use tokio::time::Instant;
 
 use crate::leadership::raft_role::{LeaderId, RaftRole, Voters};
@@ -47,6 +48,11 @@ const HOLD_DOWNS_TO_LEAD: u32 = 4;
 /// A leader resigns for this many ticks. If no other leader is elected, it serves again, and repeats the attempt at the longer interval.
 const RESIGNATION: u32 = 30;
 const RESIGNATION_EVERY: u32 = 300;
+/// The first ticks of a resignation. They outlast an election, and the silence before a takeover.
+const SUCCESSOR_REFUSED: u32 = {
+    let time = timeouts::above(timeouts::ELECTION, RaftTimings::DEFAULT.takeover());
+    (time.as_millis() / RaftTimings::DEFAULT.heartbeat.as_millis()) as u32
+};
 /// A commit time is much slower than another if it exceeds that multiple by this margin.
 const SLOWER_FACTOR: u32 = 4;
 const SLOWER_MARGIN: Duration = Duration::from_millis(150);
@@ -58,6 +64,8 @@ pub struct MemberProgress {
     /// The log at the last ticks, oldest first.
     samples: VecDeque<LogSample>,
     leader: MemberHistory,
+    /// At the last tick the leader's own links were much slower than those of the others.
+    has_slow_links: bool,
     followers: BTreeMap<NodeId, MemberHistory>,
 }
 
@@ -120,6 +128,7 @@ impl MemberProgress {
     pub fn tick(&mut self, role: &RaftRole, sample: &ProgressSample) -> Vec<NodeId> {
         self.followers.retain(|node, _| sample.followers.contains_key(node));
         self.leader.record(sample.leader);
+        self.has_slow_links = sample.leader == MemberPace::Late;
         if self.samples.is_empty() {
             for (node, follower) in &sample.followers {
                 let history = self.followers.entry(*node).or_default();
@@ -173,7 +182,19 @@ impl MemberProgress {
 
     /// Returns whether this leader must send nothing and accept no proposals.
     pub fn resigns(&self) -> bool {
-        let is_due = self.leader.lost_for.is_some_and(|ticks| ticks % RESIGNATION_EVERY < RESIGNATION);
+        self.has_resigned_within(RESIGNATION)
+    }
+
+    /// Returns whether this leader must also refuse the messages of candidates and of the next leader.
+    ///
+    /// One answer would end its silence and earn it a lease. The next leader would then have to find the fault again, hold this member down,
+    /// and wait for the end of that lease.
+    pub fn refuses_successor(&self) -> bool {
+        self.has_slow_links && self.has_resigned_within(SUCCESSOR_REFUSED)
+    }
+
+    fn has_resigned_within(&self, ticks: u32) -> bool {
+        let is_due = self.leader.lost_for.is_some_and(|lost_for| lost_for % RESIGNATION_EVERY < ticks);
         is_due && self.leader.lateness > 0 && !Planted::SlowLeaderStays.is_on()
     }
 }
@@ -393,6 +414,23 @@ mod tests {
         let resigns = [59, 1, RESIGNATION, RESIGNATION_EVERY - RESIGNATION].map(&mut resigns_after);
 
         assert_eq!(resigns, [false, true, false, true]);
+    }
+
+    #[test]
+    fn a_resigning_leader_refuses_its_successor_for_a_moment_and_only_while_its_links_are_slow() {
+        let refuses_after = |paces: &[(u32, MemberPace)]| {
+            let mut group = TestedGroup::new();
+            for (ticks, pace) in paces {
+                group.run(*ticks, |sample| sample.leader = *pace);
+            }
+            group.progress.refuses_successor()
+        };
+
+        let with_slow_links = [11, 12, 21, 22].map(|ticks| refuses_after(&[(ticks, MemberPace::Late)]));
+
+        assert_eq!(with_slow_links, [false, true, true, false]);
+        assert!(!refuses_after(&[(12, MemberPace::Late), (1, MemberPace::Timely)]));
+        assert!(!refuses_after(&[(60, MemberPace::Slow)]));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! How fast the disks and the links of the members are, according to probes.
 //!
-//! Each node sends a probe to each member of its site twice a second. A probe is larger than one packet, and takes the connection of the
+//! Each node sends a probe to each member of its site five times a second. A probe is larger than one packet, and takes the connection of the
 //! proposals, so it fails where they would. The answer has the time of that member's syncs and the round trips of its own probes. So each
 //! node knows every link from both ends.
 //!
@@ -15,6 +15,9 @@ use tokio::time::Instant;
 
 use crate::leadership::raft_role::Voters;
 
+/// The heartbeat intervals from one probe to the next. A link that is broken in one direction shows after two probes: the other node's probe
+/// fails, and the answer to this node's next probe reports that. With a longer interval the takeover would come after more than 2.5 s.
+pub const PROBE_EVERY: u32 = 2;
 /// An older answer does not count. A slow link brings an answer every 1.5 s.
 const MAX_ANSWER_AGE: Duration = Duration::from_secs(3);
 /// A link whose probes have no answer for this time is reported as broken.

@@ -114,6 +114,10 @@ impl Service {
     ) -> Result<(RaftGroup, Envelope), Status> {
         let (group, to) = self.group(to, proven)?;
         self.refuse_standby(&to)?;
+        // With this code the sender repeats its message without counting an answer, and the stream of the other groups stays open.
+        if group.leader_state().refuses_successor() {
+            return Err(Status::not_found(format!("this node resigns in group {}", to.group)));
+        }
         Ok((group, to))
     }
 

@@ -3,14 +3,14 @@
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
-use progress::leadership::speeds::SpeedTable;
+use progress::leadership::speeds::{self, SpeedTable};
 
 use crate::names::{node_id, node_number};
 use crate::network::{Host, Network};
 use crate::world::World;
 
 /// In ms.
-const PROBE_EVERY: u64 = 500;
+const PROBE_EVERY: u64 = 100 * speeds::PROBE_EVERY as u64;
 const PROBE_TIMEOUT: u64 = 1_000;
 const USUAL_SYNC: u64 = 2;
 const USUAL_ROUND_TRIP: u64 = 4;

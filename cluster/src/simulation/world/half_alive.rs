@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use placement::MemberLease;
+
 use super::World;
 use crate::simulation::HALF_ALIVE;
 use crate::simulation::replica::ALIVE;
@@ -48,6 +50,8 @@ const SERVED_WITHIN: u64 = 3_000;
 const SERVED_AFTER_ELECTION: u64 = 3_500;
 /// The same without a healthy majority, which includes an election on slow disks.
 const SLOWLY_SERVED_WITHIN: u64 = 12_000;
+/// The time until the next leader may take over from a leader with broken links. A list then waits for a lease, and must be served within 3 s.
+const TAKEN_OVER_WITHIN: u64 = 2_500;
 /// The time until the host has lost its duties. A leader with a slow disk still serves, and may take longer.
 const REPLACED_WITHIN: u64 = 6_000;
 const SLOW_LEADER_REPLACED_WITHIN: u64 = 15_000;
@@ -91,6 +95,10 @@ impl Case {
         }
     }
 
+    fn has_broken_links(self) -> bool {
+        !matches!(self.fault, HalfAlive::SlowDisk | HalfAlive::SlowLink | HalfAlive::AllDisksSlow)
+    }
+
     /// Returns whether a majority that needs the host can serve.
     fn can_be_in_majority(self) -> bool {
         match self.fault {
@@ -128,7 +136,11 @@ impl World {
         let mut service = ServiceWaits::new(&healthy, self.now);
         let has_slow_leader = case.fault == HalfAlive::SlowDisk && case.host == before.0;
         let replaced_within = if has_slow_leader { SLOW_LEADER_REPLACED_WITHIN } else { REPLACED_WITHIN };
-        self.serve_for(replaced_within, &mut service, max_wait)?;
+        let replaced_at = self.now + replaced_within;
+        if case.host == before.0 && case.has_broken_links() {
+            self.serve_until_takeover(case.host, &mut service, max_wait)?;
+        }
+        self.serve_for(replaced_at - self.now, &mut service, max_wait)?;
         let after = self.duties()?;
         if case.fault == HalfAlive::AllDisksSlow && after != before {
             return Err("a duty has moved, although all hosts are equally slow".to_owned());
@@ -204,6 +216,28 @@ impl World {
                 }
             }
         }
+    }
+
+    /// Serves until another leader reports that the lease of the host has ended.
+    fn serve_until_takeover(
+        &mut self,
+        host: usize,
+        service: &mut ServiceWaits,
+        max_wait: u64,
+    ) -> Result<(), String> {
+        let node = self.first_group_at(host).ok_or("the half-alive host has ended")?.node();
+        let began = self.now;
+        while self.now < began + TAKEN_OVER_WITHIN {
+            self.serve_for(SWAP_EVERY, service, max_wait)?;
+            for other in 0..self.hosts.len() {
+                let Some(group) = self.first_group_at(other) else { continue };
+                let leading = self.hosts[other].enter(|| group.leading()).flatten();
+                if leading.is_some_and(|leading| leading.leases.contains(&(node, MemberLease::Ended))) {
+                    return Ok(());
+                }
+            }
+        }
+        Err(format!("no leader may take over from host {host} after {TAKEN_OVER_WITHIN} ms"))
     }
 
     /// Checks that the host does not lead, has no lease, and would get nothing to own.

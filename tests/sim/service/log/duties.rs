@@ -23,6 +23,15 @@ impl Log {
         self.replicas[node].leads && self.replicas[node].progress.resigns()
     }
 
+    pub(super) fn refuses_successor(&self, node: usize) -> bool {
+        self.replicas[node].leads && self.replicas[node].progress.refuses_successor()
+    }
+
+    /// Returns whether `other` answers the messages of a leader or a candidate.
+    pub(super) fn is_answered(&self, sender: usize, other: usize, network: &Network) -> bool {
+        network.reaches(sender, other) && !self.refuses_successor(other)
+    }
+
     /// Judges the members at one tick of a leader.
     pub(super) fn check_progress(&mut self, leader: usize, network: &Network, now: u64) {
         let voters = Voters::new(vec![self.voters().map(node_id).collect()]);
@@ -33,7 +42,7 @@ impl Log {
         let mut followers = BTreeMap::new();
         for node in self.members().filter(|node| *node != leader) {
             // The model answers a heartbeat at once, so the newest answer is that to the heartbeat of one round trip ago.
-            let heard_at = if network.reaches(leader, node) { now } else { replica.heard_at[node] };
+            let heard_at = if self.is_answered(leader, node, network) { now } else { replica.heard_at[node] };
             let sample = FollowerSample {
                 stored: replica.matched[node],
                 answered: Some(instant(heard_at.saturating_sub(network.added_round_trip(leader, node)))),

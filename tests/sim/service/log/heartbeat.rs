@@ -1,14 +1,9 @@
 //! The heartbeat, every 100 ms: leases, elections and time-outs of proposals.
 
-use progress::leadership::timings::RaftTimings;
-
 use super::pending_proposals::Outcome;
-use super::{GRANTS, LEASE, Log, NO_LEADER_BEFORE, Output};
+use super::{GRANTS, Log, NO_LEADER_BEFORE, Output};
 use crate::coverage::Seen;
 use crate::network::Network;
-
-/// The silence after which a leader takes over, in ms.
-const TAKEOVER_SILENCE: u64 = RaftTimings::DEFAULT.takeover().as_millis() as u64;
 
 impl Log {
     /// `walls`: the wall clock of each node.
@@ -44,7 +39,7 @@ impl Log {
         let term = self.disks[leader].term;
         let others = (0..self.disks.len()).filter(|other| *other != leader && self.is_member(*other));
         let mut reached = Vec::new();
-        for other in others.filter(|other| network.reaches(leader, *other)).collect::<Vec<_>>() {
+        for other in others.filter(|other| self.is_answered(leader, *other, network)).collect::<Vec<_>>() {
             if self.rng.percent(network.noise.heartbeat_loss) {
                 continue;
             }
@@ -102,7 +97,7 @@ impl Log {
             self.voters().filter(|node| network.runs(*node) && self.reverted != Some(*node)).collect();
         let supporters = |candidate: usize| -> Vec<_> {
             let others = voters.iter().copied().filter(|voter| *voter != candidate);
-            let reached = others.filter(|voter| network.reaches(candidate, *voter));
+            let reached = others.filter(|voter| self.is_answered(candidate, *voter, network));
             reached.filter(|voter| log_end(candidate) >= log_end(*voter)).collect()
         };
         let mut candidates: Vec<_> = voters.iter().map(|node| (*node, supporters(*node))).collect();
@@ -128,9 +123,10 @@ impl Log {
         }
         let former_was_heard = self.quorum_at;
         self.lead(leader, now);
-        // The product counts the silence of the former leader from its last message, but takes over only a lease after the election.
+        // The product counts the silence of the former leader from its last message, so the election and the takeover overlap.
         if let Some(former) = former.filter(|former| self.settings.elects_promptly && *former != leader) {
-            self.replicas[leader].last_answer[former] = former_was_heard.max(now + LEASE - TAKEOVER_SILENCE);
+            self.replicas[leader].last_answer[former] = former_was_heard;
+            self.replicas[leader].heard_at[former] = former_was_heard;
         }
         // Most pauses without a leader take as long as an election, some up to four seconds.
         self.election_delay = if self.settings.elects_promptly {

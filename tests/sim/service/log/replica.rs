@@ -141,6 +141,9 @@ impl Log {
 
     /// Returns whether `node` accepts `leader` in `term`; answers a leader of an older term.
     pub(super) fn follows(&mut self, node: usize, leader: usize, term: u64) -> bool {
+        if self.refuses_successor(node) {
+            return false;
+        }
         if self.disks[node].term > term {
             let term = self.disks[node].term;
             self.send(node, leader, Message::NewerTerm { term });
