@@ -74,6 +74,9 @@ pub const LIMITS: MessageLimits =
     MessageLimits { message: 65_535, start_line: 65_535, headers: 128, header: 65_535 };
 /// The time to connect, and to write the last bytes to a closed connection.
 const LINK_TIMEOUT: Duration = Duration::from_secs(2);
+/// A connection that this manager has opened ends if the dispatcher's machine acknowledges nothing for this time. It has no pings, so TCP
+/// would otherwise repeat a NOTIFY for minutes, and deliver it after the newer states of the next owner.
+const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(3);
 /// NOTIFYs wait while the queue of a dispatcher has more than this part of its limit. The rest is for responses.
 const NOTIFY_PART: usize = 16;
 
@@ -283,7 +286,8 @@ impl Links {
         self.respond(link, bytes);
         let links = self.clone();
         runtime::spawn(async move {
-            match timeout(LINK_TIMEOUT, links.0.internal_tls.connect(next_hop)).await {
+            let connecting = links.0.internal_tls.connect_watched(next_hop, KEEP_ALIVE_TIMEOUT);
+            match timeout(LINK_TIMEOUT, connecting).await {
                 Ok(Ok(stream)) => links.run_connection(link, stream, outgoing, closed).await,
                 failed => {
                     debug!(%next_hop, ?failed, "Cannot connect to a dispatcher. The NOTIFYs for its phones are sent again later");

@@ -131,17 +131,25 @@ impl InternalTls {
         address: SocketAddr,
         keep_alive_timeout: Duration,
     ) -> io::Result<Stream> {
-        let socket = dial::dial(address, Some(keep_alive_timeout)).await?;
-        self.open(socket, &address.ip().to_string(), Protocol::Sip, Some(keep_alive_timeout)).await
+        self.connect_sip(&address.ip().to_string(), address, Some(keep_alive_timeout)).await
     }
 
     /// As [`Self::connect`], for an address of `host`: the certificate must be valid for `host`.
     pub async fn connect_as(&self, host: &str, address: SocketAddr) -> io::Result<Stream> {
+        self.connect_sip(host, address, None).await
+    }
+
+    async fn connect_sip(
+        &self,
+        host: &str,
+        address: SocketAddr,
+        keep_alive_timeout: Option<Duration>,
+    ) -> io::Result<Stream> {
         if let Some(pipe) = self.pipes.as_ref().and_then(|pipes| pipes.connect(address)) {
             return Ok(pipe);
         }
-        let socket = TcpStream::connect(address).await?;
-        self.open(socket, host, Protocol::Sip, None).await
+        let socket = dial::dial(address, keep_alive_timeout).await?;
+        self.open(socket, host, Protocol::Sip, keep_alive_timeout).await
     }
 
     /// Secures a connection to `host`. `keep_alive_timeout` is for a second connection to the same peer, if the handshake fails and

@@ -216,3 +216,21 @@ async fn another_dispatcher_with_the_same_listener_sends_the_datagrams_of_a_lost
     assert!(first_line(&mut substitute).await.starts_with("NOTIFY "));
     assert_eq!(first_line(&mut stranger).await, "its own");
 }
+
+/// A full window stands in for a broken link: the kernel has the same time-out for both.
+#[tokio::test]
+#[cfg(target_os = "linux")]
+async fn a_connection_of_the_manager_ends_when_its_data_is_not_acknowledged() {
+    let links = links(LinkLimits::default(), &Secret::new("lab"));
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.set_recv_buffer_size(1_024).unwrap();
+    socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let listener = socket.listen(1).unwrap();
+
+    links.send(listener.local_addr().unwrap(), vec![b'x'; 60_000].into());
+
+    let closed = links.0.table.lock().queues.values().next().unwrap().closed.clone();
+    let _unread = listener.accept().await.unwrap();
+    assert!(!closed.is_cancelled());
+    timeout(10 * KEEP_ALIVE_TIMEOUT, closed.cancelled()).await.unwrap();
+}
