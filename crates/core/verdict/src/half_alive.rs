@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::findings::{ClusterVerdict, Finding, FindingKind, ServicePart};
-use crate::groups::{GroupState, Leadership, MAX_LAG};
+use crate::groups::{GroupState, MAX_LAG};
 use crate::observations::{GroupReport, ManagerReport, Observations, ObservedMember};
 use crate::{processes, words};
 
@@ -86,8 +86,8 @@ pub fn name_slow_leaders(observations: &Observations, verdict: &mut ClusterVerdi
     }
 }
 
-/// Names one of the last two managers only for a cause of its own. A missing lease or a failed probe looks the same from both ends of a
-/// link, and no third manager shows which end works. The operator would otherwise restart the only healthy manager.
+/// Names one of the last two managers only for a cause of its own. A lag, a missing lease or a failed probe can come from either end
+/// of a link, and no third manager shows which end works. The operator would otherwise restart the only healthy manager.
 pub fn name_last_two(observations: &Observations, groups: &[GroupState<'_>], verdict: &mut ClusterVerdict) {
     let answering: Vec<_> = observations.reports().filter(|(member, _)| !member.is_standby).collect();
     let [(one, _), (other, _)] = answering[..] else { return };
@@ -127,21 +127,18 @@ pub fn disk_remedy(report: &ManagerReport) -> Option<String> {
         .then(|| format!("A sync of its disk takes {sync} ms: repair or replace the disk."))
 }
 
-/// Returns whether a manager has just started, has a slow disk, lacks entries or a vote, or lacks the dispatchers.
+/// Returns whether a manager has just started, has a slow disk, has no vote yet, or lacks the dispatchers.
 fn has_own_cause(
     observations: &Observations,
     groups: &[GroupState<'_>],
     member: &ObservedMember,
     report: &ManagerReport,
 ) -> bool {
-    let lacks_copy = |state: &GroupState<'_>| {
-        let Leadership::Led(leader) = state.leadership else { return false };
-        let lacks_vote = state.is_assigned_to(member) && !state.voters.contains(&member.node);
-        lacks_vote || leader.lags.get(&member.node) > Some(&MAX_LAG)
-    };
+    let lacks_vote =
+        |state: &GroupState<'_>| state.is_assigned_to(member) && !state.voters.contains(&member.node);
     report.is_new
         || report.sync >= SLOW_SYNC
-        || groups.iter().any(lacks_copy)
+        || groups.iter().any(lacks_vote)
         || processes::unreached_manager(observations, member, report).is_some()
 }
 

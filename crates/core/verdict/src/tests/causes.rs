@@ -84,7 +84,8 @@ fn failing_requests_suggest_no_setting_without_evidence() {
 
 #[test]
 fn trouble_between_the_last_two_managers_names_neither() {
-    let symptoms: [fn(&mut Observations); 5] = [
+    let symptoms: [fn(&mut Observations); 6] = [
+        |observed| report(observed, 1).groups[1].lags.extend([(2, LONG)]),
         |observed| report(observed, 1).without_progress = vec![2],
         |observed| report(observed, 2).groups[1].leaderless_for = Some(LONG),
         |observed| report(observed, 1).cannot_reach = vec![2],
@@ -108,9 +109,8 @@ fn trouble_between_the_last_two_managers_names_neither() {
 
 #[test]
 fn one_of_the_last_two_managers_is_named_for_a_cause_of_its_own() {
-    let causes: [fn(&mut Observations); 3] = [
+    let causes: [fn(&mut Observations); 2] = [
         |observed| report(observed, 2).sync = Duration::from_millis(300),
-        |observed| report(observed, 1).groups[1].lags.extend([(2, LONG)]),
         |observed| report(observed, 2).processes = Some(Vec::new()),
     ];
     for cause in causes {
