@@ -91,6 +91,13 @@ impl Notifier {
 
     /// Takes the next subscription or account that is due. Returns false if the rechecks wait for an answer or for the time.
     pub fn recheck_next(&mut self, cx: &mut Context<'_>) -> bool {
+        if cx.status.booted
+            && let Some(id) = self.rechecks.due_deactivations.pop_first()
+        {
+            self.recheck_steps -= 1;
+            self.deactivate(cx, id);
+            return true;
+        }
         let next_account = |from| cx.shard.subscriptions_by_account(from).next().map(|(account, _)| account);
         // Before the Boot is in the log, this node does not know what it owns. Without the catalogue it would take each watcher for an
         // unknown account, and reject it.
@@ -146,17 +153,21 @@ impl Notifier {
         self.rechecks.add_account(lane, account, owned);
     }
 
+    /// A phone subscribes again after "deactivated", and never after "rejected" (RFC 6665 section 4.1.3).
+    fn deactivate(&mut self, cx: &mut Context<'_>, id: SubscriptionId) {
+        if cx.shard.live_subscription(id).is_some() {
+            let cause = "the password has changed, or the tenant was suspended";
+            self.propose_subscription_state(cx, id, WatcherStatus::Deactivated, cause);
+        }
+    }
+
     fn recheck(&mut self, cx: &mut Context<'_>, turn: RecheckTurn) {
         let id = turn.id;
         let Some(subscription) = cx.shard.live_subscription(id) else { return };
         let dialog = &subscription.dialog;
         let epoch = subscription.epoch;
-        // A phone subscribes again after "deactivated", and never after "rejected" (RFC 6665 section 4.1.3).
-        if self.rechecks.to_deactivate.contains(&id) {
-            let cause = "the password has changed, or the tenant was suspended";
-            return self.propose_subscription_state(cx, id, WatcherStatus::Deactivated, cause);
-        }
-        if subscription.owner != cx.config.node {
+        // The subscription may have been marked while it waited. Billing's denial could then overtake the deactivation.
+        if subscription.owner != cx.config.node || self.rechecks.to_deactivate.contains(&id) {
             return;
         }
         if !cx.gate.may_reach(dialog.watcher(), subscription.presentity().domain()) {

@@ -26,8 +26,10 @@ pub(crate) struct RecheckQueue {
     /// When the old reports are dropped next.
     next_sweep: Instant,
     all: Option<Report>,
-    /// The subscriptions that began with a former password, or whose tenant was suspended. Their next recheck ends them.
+    /// The subscriptions that began with a former password, or whose tenant was suspended. They end in place of their next recheck.
     pub to_deactivate: BTreeSet<SubscriptionId>,
+    /// Those whose end is to be proposed. They are in no lane: while billing fails a lane hardly moves, and a stolen phone would watch on.
+    pub due_deactivations: BTreeSet<SubscriptionId>,
     named: Lane,
     walked: Lane,
     fast_walk: Option<Walk>,
@@ -130,8 +132,10 @@ impl RecheckQueue {
         account: u64,
         ids: impl Iterator<Item = SubscriptionId>,
     ) {
+        let (ending, asked): (Vec<_>, Vec<_>) = ids.partition(|id| self.to_deactivate.contains(id));
+        self.due_deactivations.extend(ending);
         let lane = self.lane(lane);
-        let mut keys = ids.map(|id| (account, id));
+        let mut keys = asked.into_iter().map(|id| (account, id));
         let Some(first) = keys.next() else { return };
         lane.keys.keys.remove(&first);
         lane.firsts.keys.insert(first);
@@ -143,7 +147,9 @@ impl RecheckQueue {
     /// Adds one subscription, ahead of the walk.
     pub fn add(&mut self, id: SubscriptionId, watcher: &str) {
         let key = (account_hash(watcher), id);
-        if !self.named.firsts.keys.contains(&key) {
+        if self.to_deactivate.contains(&id) {
+            self.due_deactivations.insert(id);
+        } else if !self.named.firsts.keys.contains(&key) {
             self.named.keys.keys.insert(key);
         }
     }
@@ -262,11 +268,13 @@ impl RecheckQueue {
             self.report(invalidated, now);
         }
         self.named.keys.keys.extend(open.due);
+        self.due_deactivations.extend(&open.to_deactivate);
         self.to_deactivate.extend(open.to_deactivate);
     }
 
     pub fn is_empty(&self) -> bool {
-        self.named.is_empty()
+        self.due_deactivations.is_empty()
+            && self.named.is_empty()
             && self.walked.is_empty()
             && self.fast_walk.is_none()
             && self.slow_walk.is_none()

@@ -13,6 +13,7 @@ use crate::auth::{Authorisation, BillingDecision, Invalidated, Subject};
 use crate::config::AgentConfig;
 use crate::context::pending::Waiting;
 use crate::driver::Input;
+use crate::notifier::RecheckQueue;
 use crate::shard::{Ended, Level, WatcherStatus};
 use crate::subscriber::testing::Office;
 
@@ -348,6 +349,23 @@ fn a_new_password_at_billing_ends_the_subscriptions_of_that_account() {
 
     let has_ended = |call| office.shown(call).contains("terminated;reason=deactivated");
     assert_eq!([has_ended(&call), has_ended(&other)], [true, false]);
+}
+
+#[test]
+fn a_new_password_ends_the_subscriptions_at_once_while_billing_fails_or_hangs() {
+    for hangs in [false, true] {
+        let (mut office, call) = subscribed(answers);
+        for number in 0..RecheckQueue::MAX_OPEN {
+            office.watch(ANN, &format!("u{number}@lab.test"), "dialog");
+        }
+        fail(&mut office);
+        office.is_billing_slow = hangs;
+        office.input_at_once(named(ANN));
+
+        office.input_at_once(Input::NewPasswords(vec![PresentityKey::restored(ANN)]));
+
+        assert!(office.shown(&call).contains("terminated;reason=deactivated"), "hangs: {hangs}");
+    }
 }
 
 #[test]
