@@ -22,7 +22,7 @@ use crate::world::World;
 pub struct Flows {
     /// The time in ms that the line of the site needs for one NOTIFY to each key.
     pub transfer_time: u64,
-    /// After the death of a manager no way counts as open before this time, nor before each group has a leader.
+    /// After the death of a manager no way counts as open before this time.
     pub served_since: u64,
     /// The dispatchers and the addresses from which phones have sent to them. Forged datagrams do not count.
     senders: BTreeSet<(usize, SocketAddr)>,
@@ -73,11 +73,6 @@ impl Flows {
 
 impl World {
     pub fn check_site_lamps(&mut self) {
-        let served_since = self.invariants.flows.served_since;
-        if served_since > 0 && self.groups.iter().any(|group| group.log.established(&self.network).is_none())
-        {
-            self.invariants.flows.served_since = served_since.max(self.now);
-        }
         let result = self.site.phones.iter().try_for_each(|phone| self.check_lamps_of(phone));
         self.report_check(result);
         if self.shape.has_phone_models {

@@ -10,6 +10,7 @@ use super::log::{self, Entry, Log, ProposalTimeouts};
 use super::real_cluster::RealLog;
 use super::replica::Place;
 use crate::coverage::Seen;
+use crate::flow_faults::FlowFault;
 use crate::invariants::{History, Rule};
 use crate::names::{Marker, node_id};
 use crate::network::Host;
@@ -33,6 +34,9 @@ impl Group {
         if options.has_real_cluster {
             return Group::with(GroupLog::Real(RealLog::default()), History::default());
         }
+        // Deadlines hold only with the times of the product. During a longer election a request rightly gets 503.
+        let has_takeover = options.flow_case.is_some_and(|case| case.fault == FlowFault::Takeover);
+        let has_deadlines = options.half_alive.is_some() || has_takeover;
         let mut settings = log::Settings {
             timeouts: ProposalTimeouts {
                 leaderless: rng.between(1_000, 3_000),
@@ -47,10 +51,9 @@ impl Group {
             kept: rng.between(0, 10),
             commits_early: options.commits_early,
             checks_progress: options.half_alive.is_some() && !options.ignores_progress,
-            elects_promptly: options.half_alive.is_some(),
+            elects_promptly: has_deadlines,
         };
-        // Deadlines hold only with the time-out of the product.
-        if options.half_alive.is_some() {
+        if has_deadlines {
             settings.timeouts.leaderless = 3_000;
         }
         let log = Log::new(shape.nodes(), voters, settings, Rng::new(rng.next()));
