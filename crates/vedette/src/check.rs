@@ -262,6 +262,17 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_refused_value_is_not_also_reported_as_missing() {
+        for (key, consequence) in [("manager.members", "no members"), ("manager.auth", "is missing")] {
+            let refused = format!("--set={key}=[[1]]");
+
+            let found = examined(&["--config", EXAMPLE, "--role=manager", &refused]).concat();
+
+            assert!(found.contains(&format!("--set {key}: ")) && !found.contains(consequence), "{found}");
+        }
+    }
+
+    #[tokio::test]
     async fn every_problem_is_reported_in_one_run_without_its_consequences() {
         let found = examined(&[
             "--config",

@@ -212,8 +212,10 @@ impl Settings {
             pbxs: self.pbxs(&mut problems),
         };
         problems.take(self.limits.check_for_manager(), ());
-        if !own.name.is_empty() {
-            problems.take(subscription_manager::Manager::check(&config), ());
+        if !own.name.is_empty()
+            && let Err(error) = subscription_manager::Manager::check(&config)
+        {
+            problems.add_lack(&["manager.members"], format!("{error:#}"));
         }
         problems.end()?;
         Ok((config, office))
