@@ -59,7 +59,8 @@ pub(crate) struct PresenceSide {
     pub own_requests: OwnRequests,
     /// The dispatcher that last received a response at an address which this host lacks.
     pub stand_in: Option<SocketAddr>,
-    pub is_draining: bool,
+    /// The drain is over, and no new request is accepted.
+    pub is_stopping: bool,
     pub readiness: Readiness,
     deliverer: Deliverer,
     hops: Hops,
@@ -107,7 +108,7 @@ impl PresenceSide {
             kept_flows: KeptFlows::new(settings.keep_alive, limits.kept_flows),
             own_requests: OwnRequests::new(secret),
             stand_in: None,
-            is_draining: false,
+            is_stopping: false,
             readiness: Readiness::default(),
             deliverer: Deliverer::new(secret),
             hops: Hops::new(secret, local.inner()),

@@ -50,7 +50,7 @@ impl PbxSide {
         // lasting way from here: a proxy that knows only a balancer may refuse a new connection, and a drain ends it while the call rings.
         if Hops::is_returnable(envelope)
             && cx.presence.has_lost_proxy(&flow, cx.network)
-            && (cx.presence.is_draining
+            && (cx.presence.readiness.is_draining()
                 || cx.presence.own_connection_to_proxy(&token, message.bytes(), cx.network).is_none())
             && let Some(sender) = self.relay.hops.sender(envelope)
         {

@@ -187,7 +187,7 @@ impl PbxSide {
             }
             return;
         }
-        if next_hop.is_none() && cx.presence.is_draining {
+        if next_hop.is_none() && cx.presence.is_stopping {
             return cx.network.note(ProxyEvent::Dropped(DropReason::Draining));
         }
         if next_hop.is_none() && targets.is_empty() {

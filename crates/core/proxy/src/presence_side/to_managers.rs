@@ -32,7 +32,7 @@ impl PresenceSide {
         network.note(ProxyEvent::Forwarded { key, request });
         // A retransmission of a pending request skips these checks, so a drain still completes that request.
         if !self.pending.holds(key) {
-            if self.is_draining {
+            if self.is_stopping {
                 // Send no response. A phone on UDP retransmits, and a load balancer sends that copy to another dispatcher; a connection is
                 // closed soon.
                 network.note(ProxyEvent::Unanswered { request, cause: "the dispatcher stops" });

@@ -132,7 +132,7 @@ impl Proxy {
 
     /// Stops accepting new requests; pending ones are completed.
     pub fn begin_stop(&mut self) {
-        self.presence.is_draining = true;
+        self.presence.is_stopping = true;
         self.presence.readiness.begin_drain();
     }
 

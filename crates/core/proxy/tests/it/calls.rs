@@ -116,7 +116,7 @@ fn a_call_takes_its_recorded_connection_then_a_lasting_one_of_the_same_trusted_p
             own.receive(&request("OPTIONS", "sip:lab.test", "edge@lab.test", ""), edge(9));
         }
         if state == "draining" {
-            own.proxy.begin_stop();
+            own.proxy.readiness().begin_drain();
         }
         other.register(edge(8));
         other.sent.are_dispatchers_gone = state == "gone";
