@@ -307,7 +307,7 @@ fn a_verdict_that_hides_a_fault_or_outlasts_it_is_found() {
 fn a_half_alive_host_that_keeps_its_duty_is_found() {
     assert_found_among(Planted::LateFollowerStays, HalfAlive::SlowDisk.seeds(), "no owner has had a lease");
     assert_found_among(Planted::SlowLeaderStays, HalfAlive::SlowDisk.seeds(), "keeps leading");
-    assert_found_among(Planted::SlowLeaderStays, HalfAlive::ReceivesOnlySmall.seeds(), "no swap");
+    assert_found_among(Planted::SlowLeaderStays, HalfAlive::ReceivesOnlySmall.seeds(), "may take over");
 }
 
 #[test]
