@@ -133,9 +133,9 @@ class Provider:
         with self.row("back to the last release, after a refresh") as row:
             self.sync(released)
             # In the last release a subscription or a registration depends on the connection on which it came, so only a refresh opens the
-            # way to its phone.
+            # way to its phone. That is so whenever a dispatcher of that release is replaced, also without a rollback.
             before = self.reopen()
-            self.figures += [figures | {"waited_ms": 0, "failed": without_calls(figures["failed"])} for figures in before]
+            self.figures += [figures | {"waited_ms": 0, "failed": without_gone_dispatcher(figures["failed"])} for figures in before]
             row.notes.append(f"failed before the refresh: {listed(total(before, 'failed')) or 'none'}")
 
         with self.row("upgrade again, and its finish"):
@@ -285,8 +285,9 @@ def total(all_figures: list[Any], name: str) -> collections.Counter[str]:
     return sum((collections.Counter(figures[name]) for figures in all_figures), collections.Counter())
 
 
-def without_calls(counts: dict[str, int]) -> dict[str, int]:
-    return {name: number for name, number in counts.items() if not name.startswith(("INVITE", "ACK", "BYE"))}
+def without_gone_dispatcher(counts: dict[str, int]) -> dict[str, int]:
+    """Leaves out what the last release does with a request for a phone whose dispatcher is gone. Other failures of calls still count."""
+    return {name: number for name, number in counts.items() if name not in ("INVITE 480", "BYE 480", "ACK lost")}
 
 
 def listed(counts: collections.Counter[str]) -> str:
