@@ -130,9 +130,13 @@ impl World {
             Failure::AddressUnassigned => Some(FindingKind::NoDispatcher),
             _ => None,
         };
+        // The link between the last two managers looks the same from both ends, so one finding names both.
+        let is_named_in_pair = matches!(failure, Failure::Isolated(node) if verdict.faults().any(|finding| {
+            finding.kind == FindingKind::ManagersApart && finding.text.contains(MANAGERS[node])
+        }));
         if verdict.names(&part) {
             self.seen.count(seen);
-        } else if !verdict.faults().any(|finding| Some(finding.kind) == larger_failure) {
+        } else if !is_named_in_pair && !verdict.faults().any(|finding| Some(finding.kind) == larger_failure) {
             self.violated(Rule::VerdictNamesFailure, format!("{failure:?} is not in {:?}", verdict.findings));
         }
     }
