@@ -85,6 +85,7 @@ fn a_blocked_customer_is_notified_although_the_phone_asked_for_a_pause() {
 #[test]
 fn an_account_has_no_more_subscriptions_than_billing_allows() {
     let mut harness = Harness::new(false);
+    harness.record_dispatcher();
     let (_, ha1) = credentials("");
     let one = Authorisation { max_subscriptions: 1, ..verifies(&ha1) };
     let local_tag = bob_subscribes(&mut harness, one);

@@ -89,6 +89,16 @@ impl Harness {
         harness
     }
 
+    /// Connects the dispatcher to the first manager, and lets the log record it. Call it before the ladder begins.
+    pub fn record_dispatcher(&mut self) {
+        let dispatcher = "127.0.0.1:7000".parse().expect("the address is valid");
+        self.managers[0].agent.handle_dispatchers([(dispatcher, LinkId(1))].into(), self.now);
+        self.now.monotonic = Instant(self.now.monotonic.0 + 500);
+        self.pass(0);
+        self.commit();
+        self.ladder.clear();
+    }
+
     /// Sends the phone's next messages to this node.
     pub fn connect_phone_to(&mut self, node: usize) {
         self.at = node - 1;

@@ -506,6 +506,7 @@ fn with_quota_of_one() -> Server {
     config.limits.subscriptions_per_account = 1;
     config.settings.trust_asserted_identity = true;
     let mut server = Server::with(config);
+    server.record_dispatcher();
     server.trust(&udp(PHONE));
     server.billing = Box::new(|_, answer| answer.decision = BillingDecision::Allow);
     server

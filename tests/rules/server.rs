@@ -314,6 +314,12 @@ impl Server {
         self.take_sent()
     }
 
+    /// Connects the dispatcher, and waits until the log has recorded it.
+    pub fn record_dispatcher(&mut self) {
+        self.agent.handle_dispatchers([(address(INNER), LinkId(1))].into(), self.lab.now);
+        self.advance(500);
+    }
+
     /// Starts the manager again, with the state that it has recorded.
     pub fn restart(&mut self, config: AgentConfig) -> Vec<Message> {
         let snapshot = self.agent.snapshot();

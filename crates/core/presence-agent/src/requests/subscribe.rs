@@ -62,7 +62,7 @@ pub(crate) struct SubscribeRequest {
     pub known_state: Option<Position>,
     /// The quota has refused the request once; see [`crate::server::quota_wait`].
     pub was_over_quota: bool,
-    /// How often that wait has begun again, because the earlier subscription got a new epoch.
+    /// How often that wait has begun again, because the check of the earlier subscription was lost.
     pub repeated_checks: u8,
     /// The dialog is one to a list, which a refresh need not repeat (RFC 5367 section 3.2).
     continues_list: bool,

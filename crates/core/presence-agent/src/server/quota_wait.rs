@@ -28,14 +28,17 @@ struct WaitingSubscribe {
     subscribe: Box<SubscribeRequest>,
     /// The subscriptions that are being checked, each with its epoch at the beginning of the check.
     earlier: Vec<(SubscriptionId, u32)>,
+    /// At that time the log named no dispatcher for one of their owners, as directly after the owner's start.
+    had_unready_owner: bool,
     until: Instant,
 }
 
 /// With the delay of a tick this is less than the time after which a dispatcher tries the next manager.
 const MAX_WAIT: Duration =
     timeouts::below(Duration::from_millis(850), timeouts::NEXT_MANAGER.saturating_sub(TICK));
-/// For a move by the phone's REGISTER and a takeover. Without a limit a phone that keeps moving would keep its SUBSCRIBE waiting.
-const MAX_REPEATED_CHECKS: u8 = 2;
+/// For a move by the phone's REGISTER, a takeover or restart, and the start of the owner. Without a limit a phone that keeps moving would
+/// keep its SUBSCRIBE waiting.
+const MAX_REPEATED_CHECKS: u8 = 3;
 /// More keys than a phone with all its expansion modules has.
 const MAX_KEYS: u32 = 500;
 
@@ -50,13 +53,14 @@ impl WaitingSubscribe {
         self.earlier.iter().any(|(id, _)| shard.live_subscription(*id).is_none())
     }
 
-    fn has_lost_check(&self, shard: &Shard) -> bool {
+    /// A check is not in the log, so a new owner knows nothing of it. An owner that has just started ignores the check, or sends its
+    /// NOTIFY too late. In both cases the key would be refused for a subscription that no phone has.
+    fn has_lost_check(&self, shard: &Shard, now: Instant) -> bool {
         let has_new_epoch = |&(id, epoch): &(SubscriptionId, u32)| {
             shard.subscription(id).is_some_and(|earlier| earlier.epoch != epoch)
         };
-        self.subscribe.repeated_checks < MAX_REPEATED_CHECKS
-            && self.earlier.iter().any(has_new_epoch)
-            && !broken(Mutant::LostCheckCounts)
+        let is_lost = self.earlier.iter().any(has_new_epoch) || self.had_unready_owner && self.until <= now;
+        is_lost && self.subscribe.repeated_checks < MAX_REPEATED_CHECKS && !broken(Mutant::LostCheckCounts)
     }
 }
 
@@ -74,6 +78,11 @@ pub(super) fn quota_for(shard: &Shard, subscribe: &SubscribeRequest) -> u32 {
 
 fn earlier_of(shard: &Shard, subscribe: &SubscribeRequest) -> Vec<SubscriptionId> {
     shard.subscriptions_like(&subscribe.watcher, &subscribe.presentity, subscribe.package.name)
+}
+
+fn has_unready_owner(shard: &Shard, id: SubscriptionId) -> bool {
+    let owner = shard.subscription(id).and_then(|earlier| shard.node(earlier.owner));
+    owner.is_some_and(|owner| owner.dispatchers.is_empty())
 }
 
 impl Server<'_> {
@@ -95,19 +104,19 @@ impl Server<'_> {
             return self.propose_again(cx, client, subscribe);
         }
         let until = cx.now.monotonic + MAX_WAIT;
+        let had_unready_owner = earlier.iter().any(|id| has_unready_owner(cx.shard, *id));
         let with_epoch = |id| Some((id, cx.shard.subscription(id)?.epoch));
         let earlier = earlier.into_iter().filter_map(with_epoch).collect();
-        self.quota_wait.0.push(WaitingSubscribe { client, subscribe, earlier, until });
+        self.quota_wait.0.push(WaitingSubscribe { client, subscribe, earlier, had_unready_owner, until });
     }
 
     /// Proposes the SUBSCRIBEs again for which a subscription has ended or has a new epoch, or whose wait is over.
     pub fn end_quota_waits(&mut self, cx: &mut Context<'_>) {
         for mut waiting in std::mem::take(&mut self.quota_wait.0) {
             let has_ended = waiting.has_ended_subscription(cx.shard);
-            // A check is not in the log, so a new owner knows nothing of it. The wait would pass without a NOTIFY, and the key would be refused
-            // for a subscription that no phone has. A first proposal begins the check again.
-            let checks_again = !has_ended && waiting.has_lost_check(cx.shard);
+            let checks_again = !has_ended && waiting.has_lost_check(cx.shard, cx.now.monotonic);
             if checks_again {
+                // The request counts as new, so its next refusal begins the check and the wait again.
                 waiting.subscribe.was_over_quota = false;
                 waiting.subscribe.repeated_checks += 1;
             }

@@ -39,6 +39,8 @@ pub struct Office {
     pub unused_permits: usize,
     /// Its dispatcher has an upstream.
     pub has_upstream: bool,
+    /// Phones answer no NOTIFY while this is set.
+    pub are_phones_silent: bool,
     /// The NOTIFYs to phones by Call-ID, and the status of the last response of the agent.
     pub notified: BTreeMap<String, Vec<Message>>,
     pub status: u16,
@@ -123,6 +125,7 @@ impl Office {
             failed_logins: Vec::new(),
             unused_permits: 0,
             has_upstream: false,
+            are_phones_silent: false,
             notified,
             status: 0,
             response: None,
@@ -388,6 +391,9 @@ impl Office {
         let mut notifies = false;
         if request.method() == Method::Notify {
             self.notified.entry(call.clone()).or_default().push(request.clone());
+            if self.are_phones_silent {
+                return;
+            }
         } else {
             self.server.received.push((self.time, request.clone()));
             let Some(status) = self.server.handle(&request) else { return };

@@ -8,6 +8,7 @@ use crate::agent::testing::{Manager, config, now};
 use crate::api::ApiReply;
 use crate::config::AgentLimits;
 use crate::shard::Bound;
+use crate::subscriber::testing::{DISPATCHER, Office};
 use crate::values::Now;
 
 const BODY: &str = "<presence xmlns=\"urn:ietf:params:xml:ns:pidf\" entity=\"sip:bob@lab.test\">\
@@ -37,6 +38,26 @@ fn a_subscribe_whose_quota_was_counted_before_a_split_is_proposed_again_and_acce
     let overtaken = subscribe(Some(Slot::of_text("somebody@else.test")));
 
     assert_eq!(overtaken, (200, usual_proposals + 1));
+}
+
+#[test]
+fn a_key_at_the_quota_waits_for_the_check_of_an_owner_that_has_just_started() {
+    for (is_leftover, expected) in [(true, 200), (false, 480)] {
+        let mut config = config(false);
+        config.limits.subscriptions_per_account = 1;
+        let mut office = Office::start(config.clone());
+        office.watch("ann@lab.test", "bob@lab.test", "dialog");
+        office.restart(config);
+        office.disconnect();
+        office.are_phones_silent = is_leftover;
+        office.status = 0;
+
+        office.watch("ann@lab.test", "bob@lab.test", "dialog");
+        office.connect(DISPATCHER, 2);
+        office.wait(2_000);
+
+        assert_eq!(office.status, expected);
+    }
 }
 
 #[test]
