@@ -1,10 +1,14 @@
 //! Judges billing, which stands behind every request of a phone. A slow billing system needs more capacity, and one that is down needs a
 //! repair, so each has a finding of its own.
 
-use proto::v1::BillingLoad;
+use proto::v1::{BillingLoad, Health};
 
 use crate::findings::{ClusterVerdict, FindingKind, PhonesServed, ServicePart};
 use crate::observations::{Observations, WorkArea};
+use crate::words;
+
+/// Begins the reason of a failure that not every auth-adapter has. The addresses of the adapters and a colon follow.
+const ONLY_AT: &str = "only at auth-adapter ";
 
 /// Adds the finding about the load of billing. Changes the remedy of `requests_failing`, so the outcomes must be judged first.
 pub(crate) fn judge(observations: &Observations, verdict: &mut ClusterVerdict) {
@@ -42,6 +46,34 @@ pub(crate) fn judge(observations: &Observations, verdict: &mut ClusterVerdict) {
     verdict.findings.push(finding);
 }
 
+/// Returns the health of billing from the addresses and the reports of the auth-adapters that answer; `None` without a report.
+pub fn billing_health(reports: &[(String, Health)]) -> Option<Health> {
+    let mut sum = reports.first()?.1.clone();
+    let mut failing = Vec::new();
+    for (adapter, health) in reports {
+        sum.add(health);
+        if health.is_failing() {
+            failing.push(adapter.as_str());
+        }
+    }
+    if !failing.is_empty() && failing.len() < reports.len() {
+        sum.last_error = format!("{ONLY_AT}{}: {}", words::some(failing.into_iter()), sum.last_error);
+    }
+    // A manager asks a second adapter if the first has no answer, so an adapter that alone has lost billing is no outage.
+    // An adapter of 0.5.0 reports no load, so its last call decides.
+    let is_down = |health: &Health| health.billing.map_or(health.is_failing(), |load| load.is_down);
+    let is_down_at_all = reports.iter().all(|(_, health)| is_down(health));
+    let loads = reports.iter().filter_map(|(_, health)| health.billing);
+    sum.billing = loads.filter(|load| is_down_at_all || !load.is_down).reduce(BillingLoad::plus);
+    Some(sum)
+}
+
+/// Returns the adapters that [`billing_health`] has named in a reason. A finding must not quote the rest, which may name users.
+pub(crate) fn failing_adapters(reason: &str) -> Option<&str> {
+    let (adapters, _) = reason.strip_prefix(ONLY_AT)?.split_once(": ")?;
+    Some(adapters)
+}
+
 /// Returns the rate, the latency and the queue in words, such as `480 answers a second in 21 ms, none queued`. `is_failing`: the
 /// last call has failed.
 pub fn billing_figures(load: &BillingLoad, is_failing: bool) -> String {
@@ -68,7 +100,7 @@ pub fn billing_figures(load: &BillingLoad, is_failing: bool) -> String {
 
 #[cfg(test)]
 mod tests {
-    use proto::v1::{Health, NodeStatus, Work};
+    use proto::v1::{NodeStatus, Work};
 
     use super::*;
     use crate::failed_requests::{FailedRequests, RequestServer};
@@ -98,6 +130,38 @@ mod tests {
             (PhonesServed::Partly, FindingKind::BillingDown)
         );
         assert!(!FindingKind::BillingDown.prevents_upgrade());
+    }
+
+    #[test]
+    fn billing_is_down_only_if_it_is_down_at_every_adapter() {
+        let working_without_load = Health { billing: None, ..working() };
+        let failing_without_load = Health { billing: None, ..cut_off() };
+        let failed_once = Health { billing: working().billing, ..cut_off() };
+
+        let served = [working(), working_without_load, failed_once, cut_off(), failing_without_load]
+            .map(|other| crate::judge(&with_adapters(cut_off(), other)).served);
+
+        let (yes, partly) = (PhonesServed::Yes, PhonesServed::Partly);
+        assert_eq!(served, [yes, yes, yes, partly, partly]);
+    }
+
+    #[test]
+    fn an_adapter_that_fails_alone_is_named_without_its_reason() {
+        let with_one_failing = crate::judge(&with_adapters(working(), cut_off())).findings;
+        let with_both_failing = crate::judge(&with_adapters(cut_off(), cut_off())).findings;
+
+        let [finding] = &with_one_failing[..] else { panic!("{with_one_failing:?}") };
+        assert_eq!(finding.kind, FindingKind::BillingFailing);
+        assert!(finding.text.contains("Only auth-adapter [::2]:9100 fails"), "{finding:?}");
+        assert!(!finding.text.contains("alice"));
+        assert!(with_both_failing.iter().all(|finding| !finding.text.contains("9100")));
+    }
+
+    #[test]
+    fn an_adapter_without_billing_does_not_hide_the_queue_of_another() {
+        let queueing = Health { billing: Some(slow()), ..working() };
+
+        assert_eq!(with_adapters(cut_off(), queueing).billing, Some(slow()));
     }
 
     #[test]
@@ -160,6 +224,24 @@ mod tests {
         let answer = (String::new(), Ok(NodeStatus { work, ..NodeStatus::default() }));
 
         assert_eq!(Observations::of(&[answer.clone(), answer]).billing, Some(slow()));
+    }
+
+    fn with_adapters(first: Health, second: Health) -> Observations {
+        let sum = billing_health(&[("[::1]:9100".into(), first), ("[::2]:9100".into(), second)]).unwrap();
+        let health = Health { reaches_adapter: Some(true), ..sum };
+        let work = vec![Work { kind: "billing".into(), health: Some(health), ..Work::default() }];
+        let answer = (String::new(), Ok(NodeStatus { work, ..NodeStatus::default() }));
+        let Observations { failing_work, billing, .. } = Observations::of(&[answer]);
+        Observations { failing_work, billing, ..cluster("abc", 0) }
+    }
+
+    fn working() -> Health {
+        Health { last_success: 1, billing: Some(BillingLoad::default()), ..Health::default() }
+    }
+
+    fn cut_off() -> Health {
+        let billing = Some(BillingLoad { is_down: true, ..BillingLoad::default() });
+        Health { last_failure: 2, last_error: "alice: no answer".into(), billing, ..Health::default() }
     }
 
     fn slow() -> BillingLoad {

@@ -23,7 +23,7 @@ mod tests;
 mod words;
 
 pub use answers::StatusAnswer;
-pub use billing::billing_figures;
+pub use billing::{billing_figures, billing_health};
 pub use failed_requests::{FailedRequests, RequestOutcomes, RequestServer};
 pub use findings::{
     ClusterVerdict, FailureTolerance, Finding, FindingKind, FindingSeverity, PhonesServed, ServicePart,

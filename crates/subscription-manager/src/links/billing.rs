@@ -11,7 +11,7 @@ use limits::DomainShares;
 use metrics::counter;
 use parking_lot::Mutex;
 use presence_agent::auth::LoginRefused;
-use proto::v1::{BillingHealthRequest, BillingLoad, Health, ListedAccount};
+use proto::v1::{BillingHealthRequest, Health, ListedAccount};
 use rpc::v1::billing_health_client::BillingHealthClient;
 use tls::LogLimit;
 use tokio::sync::Semaphore;
@@ -100,20 +100,18 @@ impl AuthLink {
     pub async fn billing_health(&self) -> Result<Health, String> {
         let ask = |adapter: Arc<Adapter>| async move {
             let mut client = BillingHealthClient::new(adapter.channel.channel());
-            match tokio::time::timeout(HEALTH_TIMEOUT, client.get(BillingHealthRequest {})).await {
-                Ok(Ok(health)) => Some(health.into_inner()),
+            let health = match tokio::time::timeout(HEALTH_TIMEOUT, client.get(BillingHealthRequest {})).await
+            {
+                Ok(Ok(health)) => health.into_inner(),
                 // An adapter of level 2 or below.
-                Ok(Err(status)) if status.code() == Code::Unimplemented => Some(Health::default()),
-                _ => None,
-            }
+                Ok(Err(status)) if status.code() == Code::Unimplemented => Health::default(),
+                _ => return None,
+            };
+            Some((self.adapters.name_of(&adapter), health))
         };
         let answers = join_all(self.adapters.all().into_iter().map(ask)).await;
-        let sum = answers.into_iter().flatten().reduce(|mut sum, health| {
-            let billing = sum.billing.into_iter().chain(health.billing).reduce(BillingLoad::plus);
-            sum.add(&health);
-            Health { billing, ..sum }
-        });
-        sum.ok_or_else(|| format!("no auth-adapter answers at {}", self.urls))
+        let reports: Vec<_> = answers.into_iter().flatten().collect();
+        verdict::billing_health(&reports).ok_or_else(|| format!("no auth-adapter answers at {}", self.urls))
     }
 }
 
