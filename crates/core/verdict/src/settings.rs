@@ -9,6 +9,9 @@ use crate::findings::{Finding, FindingKind, ServicePart};
 use crate::observations::Observations;
 use crate::words;
 
+/// The only compared setting that a reload applies. A restart applies every setting, so that remedy is never wrong.
+const RELOADABLE: &str = "manager.pbxs";
+
 /// One setting, and the name of the manager that reports it.
 type Reported<'a> = (&'a str, &'a SettingInForce);
 
@@ -20,18 +23,24 @@ pub fn differences(observations: &Observations) -> Option<Finding> {
     }
     let mut keys = Vec::new();
     let mut sentences = Vec::new();
+    let mut needs_restart = false;
     for (_, setting) in &all {
         if !keys.contains(&&setting.key) {
             keys.push(&setting.key);
             let reports: Vec<_> = all.iter().copied().filter(|(_, other)| other.key == setting.key).collect();
-            sentences.extend(difference(&reports));
+            if let Some(sentence) = difference(&reports) {
+                sentences.push(sentence);
+                needs_restart |= setting.key != RELOADABLE;
+            }
         }
     }
     if sentences.is_empty() {
         return None;
     }
-    let remedy =
-        "Unless a change is being rolled out, give all managers the same value, and reload or restart them.";
+    let step = if needs_restart { "restart" } else { "reload" };
+    let remedy = format!(
+        "Unless a change is being rolled out, give all managers the same value, and {step} each manager that you change."
+    );
     Some(FindingKind::SettingsDiffer.at(ServicePart::Cluster, sentences.join(" "), remedy))
 }
 
@@ -88,6 +97,26 @@ mod tests {
         let [finding] = &verdict.findings[..] else { panic!("{verdict:?}") };
         assert_eq!(finding.text, "The setting `a` has another value at m2 than at m1, m3.");
         assert!(verdict.is_well() && !finding.kind.prevents_upgrade());
+    }
+
+    #[test]
+    fn the_remedy_is_a_reload_only_if_a_reload_applies_every_differing_setting() {
+        let remedy = |differing: &[&str]| {
+            let mut observed = cluster("abc", 0);
+            for key in ["manager.audit", "manager.pbxs"] {
+                let other = if differing.contains(&key) { "bb" } else { "aa" };
+                for (node, value) in [(1, "aa"), (2, other)] {
+                    let setting = SettingInForce { key: key.into(), ..switch(value, "") };
+                    report(&mut observed, node).settings.push(setting);
+                }
+            }
+            let remedy = differences(&observed).unwrap().remedy;
+            (remedy.contains("reload"), remedy.contains("restart"))
+        };
+
+        assert_eq!(remedy(&["manager.pbxs"]), (true, false));
+        assert_eq!(remedy(&["manager.audit"]), (false, true));
+        assert_eq!(remedy(&["manager.audit", "manager.pbxs"]), (false, true));
     }
 
     #[test]
