@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use http_api::json::{ClusterStatus, FoundingSetting, SeenProcess, SeenRole, Verdict};
+use http_api::json::{ClusterStatus, FoundingSetting, ManagerStatus, SeenProcess, SeenRole, Verdict};
 use http_api::routes;
 
 use crate::client::Client;
@@ -37,8 +37,7 @@ pub async fn check(client: &Client, as_json: bool, out: &mut dyn Write) -> Resul
 pub async fn settings(client: &Client, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
     let ClusterStatus { settings, managers, verdict, .. } = client.call(routes::STATUS).await?;
     if settings.is_empty() {
-        let reason = "the status has no settings: use the operator's token, with an API server and a running manager of 0.6.0 or later";
-        return Err(Failure::NotDone(reason.to_owned()));
+        return Err(Failure::NotDone(why_no_settings(&managers).to_owned()));
     }
     let managers = managers
         .iter()
@@ -51,6 +50,14 @@ pub async fn settings(client: &Client, as_json: bool, out: &mut dyn Write) -> Re
         }
     }
     answer(out, as_json, &settings, |settings| settings_file(settings))
+}
+
+fn why_no_settings(managers: &[ManagerStatus]) -> &'static str {
+    if managers.iter().any(|manager| manager.reachable) {
+        "the status has no settings: use the operator's token, with an API server and a running manager of 0.6.0 or later"
+    } else {
+        "the status has no settings, because no manager answers: start the managers, or check `http.managers` and the network to them"
+    }
 }
 
 /// Returns TOML that makes another cluster behave alike, with the origins as comments.
@@ -139,4 +146,18 @@ fn processes(all: &[SeenProcess]) -> String {
         );
     }
     table.render() + "\n"
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn missing_settings_are_blamed_on_the_token_only_if_a_manager_answers() {
+        let manager =
+            |reachable| ManagerStatus { address: "m:1".into(), reachable, error: None, status: None };
+
+        assert!(why_no_settings(&[manager(false), manager(false)]).contains("no manager answers"));
+        assert!(why_no_settings(&[manager(false), manager(true)]).contains("operator's token"));
+    }
 }
