@@ -32,7 +32,17 @@ from typing import Any
 
 from duties import Moves, elections, moves
 from hosts import Hosts
-from impairments import LARGE, TO_A_LISTENER, firewall, in_background, slow_cpu, slow_disk, slow_link, slow_link_at_times
+from impairments import (
+    LARGE,
+    TO_A_LISTENER,
+    firewall,
+    in_background,
+    slow_cpu,
+    slow_disk,
+    slow_link,
+    slow_link_at_times,
+    small_packets_to_dispatcher,
+)
 from office import CheckedPhones, OfficeDay, Wait
 from returns import MANAGERS, SUBNET, VIRTUAL, announce, describe
 from service import DISPATCHERS, OPERATOR, PATIENCE_SECONDS, PHONES, Cluster, until
@@ -106,6 +116,7 @@ IMPAIRMENTS = [
     Impairment("opens no connections", partial(firewall, sent=TO_A_LISTENER)),
     Impairment("accepts no connections", partial(firewall, received=TO_A_LISTENER)),
     Impairment("only small packets", partial(firewall, sent=LARGE, received=LARGE)),
+    Impairment("only small packets to a dispatcher", small_packets_to_dispatcher, VOTERS),
     Impairment("slow link 500 ms that comes and goes", partial(slow_link_at_times, seconds=0.5), is_steady=False),
 ]
 

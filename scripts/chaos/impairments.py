@@ -85,6 +85,14 @@ def firewall(cluster: Cluster, host: int, sent: str | None = None, received: str
 
 
 @contextlib.contextmanager
+def small_packets_to_dispatcher(cluster: Cluster, host: int) -> Iterator[None]:
+    """Drops the large packets from a manager to the first dispatcher. The pings of that dispatcher still arrive."""
+    cluster.hosts.drop(host, DISPATCHERS[0], LARGE)
+    yield
+    cluster.hosts.heal()
+
+
+@contextlib.contextmanager
 def in_background(work: Callable[[threading.Event], None]) -> Iterator[None]:
     """Runs `work` beside the block. It must return when its argument is set."""
     ended = threading.Event()

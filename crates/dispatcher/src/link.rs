@@ -27,6 +27,8 @@ pub struct Link {
     /// The last reason why the manager did not serve.
     failure: Mutex<String>,
     pub pings: AtomicU32,
+    /// The pings since the last message of the manager, on this connection and earlier ones.
+    pub unanswered_pings: AtomicU32,
 }
 
 impl Link {
@@ -40,6 +42,7 @@ impl Link {
             outbox: Mutex::new(None),
             failure: Mutex::new("not connected yet".to_owned()),
             pings: AtomicU32::new(0),
+            unanswered_pings: AtomicU32::new(0),
         }
     }
 

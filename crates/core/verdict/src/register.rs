@@ -162,6 +162,8 @@ impl ProcessContact {
     pub const HEADER: &str = "vedette-process";
     /// The header with the result of [`ProcessRegister::dispatchers`], in a provisional response to a ping.
     pub const DISPATCHERS_HEADER: &str = "vedette-dispatchers";
+    /// The header of a ping whose dispatcher has received nothing from the manager since its last pings. The value is their number.
+    pub const UNANSWERED_HEADER: &str = "vedette-unanswered";
 
     /// Returns the announcement of a process of this build, such as `0.6.0 running 10.0.0.1:7000 up-ms=2500`.
     pub fn announcement(

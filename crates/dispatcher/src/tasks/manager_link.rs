@@ -29,6 +29,9 @@ const LAST_PINGS: Duration = Duration::from_millis(200);
 /// The bytes that make a ping larger than one packet. They are in the Via, so the response has them too. Otherwise a link with a wrong MTU
 /// would pass the pings of each new connection, and seem to work.
 const PADDING: usize = 1_500;
+/// After this number of unanswered pings, the next ones report the number. One ping may be in flight when a manager restarts, and
+/// reporting it would delay the use of the next connection.
+const MIN_UNANSWERED: u32 = 2;
 
 /// Connects and serves until the manager leaves or `closing` is cancelled.
 pub async fn run(link: Arc<Link>, receiver: Arc<Receiver>, closing: CancellationToken) {
@@ -144,6 +147,8 @@ async fn serve(link: &Arc<Link>, stream: tls::Stream, address: SocketAddr, recei
 async fn exchange(link: Arc<Link>, stream: tls::Stream, receiver: Arc<Receiver>, outbox: Arc<Outbox>) {
     let source = link.address().ip();
     let take = |message: Message| {
+        // Any message counts, because the answer to a ping may wait behind many NOTIFYs.
+        link.unanswered_pings.store(0, Ordering::Relaxed);
         if is_pong(&message) {
             handle_pong(&link, &message, &receiver);
         } else {
@@ -217,8 +222,13 @@ fn ping_request(link: &Link, manager: SocketAddr, receiver: &Receiver) -> Bytes 
             + &ProcessContact::switch_word("direct_calls", settings.direct_calls)
             + &ProcessContact::switch_word("limit_wrong_passwords", settings.limit_wrong_passwords);
     let ways = receiver.proxy.lock().ways(receiver.connections.first_number());
-    Edit::new(&message)
-        .append(ProcessContact::HEADER, announcement)
+    let mut edit = Edit::new(&message);
+    // The manager cannot see that its packets are lost. While pings arrive, it would keep the subscriptions of this dispatcher's phones.
+    let unanswered = link.unanswered_pings.fetch_add(1, Ordering::Relaxed);
+    if unanswered >= MIN_UNANSWERED {
+        edit = edit.append(ProcessContact::UNANSWERED_HEADER, unanswered.to_string());
+    }
+    edit.append(ProcessContact::HEADER, announcement)
         .append(DispatcherWays::HEADER, ways.header())
         .append(RequestOutcomes::HEADER, outcomes::recent(receiver).header())
         .finish()

@@ -14,8 +14,9 @@ use sip::{Frame, Framed, Message, Name, StreamFramer, Uri, Via};
 use tls::ReadHalf;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::mpsc::error::TrySendError;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tracing::{debug, info, warn};
+use verdict::ProcessContact;
 
 use super::{LIMITS, Links};
 use crate::links::managers::note_dropped;
@@ -34,6 +35,8 @@ struct LastSender {
     /// The Via as far as the semicolon before its parameters.
     via: Vec<u8>,
     pings: u64,
+    /// Since when all pings have reported that the dispatcher receives nothing.
+    unanswered_since: Option<Instant>,
 }
 
 impl Links {
@@ -61,6 +64,16 @@ impl Links {
                     }
                 }
             }
+            // The dispatcher has waited for the other half before its first report.
+            if last.unanswered_since.is_some_and(|since| since.elapsed() > self.0.limits.silence / 2) {
+                let (peer, dispatcher) = self.names(link);
+                info!(
+                    peer,
+                    dispatcher,
+                    "Closed the connection of a dispatcher that receives nothing: check the firewall and the MTU on the way to it"
+                );
+                return;
+            }
         }
     }
 
@@ -73,6 +86,9 @@ impl Links {
         }
         if let Some(report) = FlowReport::of(&message, &self.0.flow_key) {
             return self.pass_to_all_groups(report);
+        }
+        if !self.admit_ping(link, &message, last) {
+            return;
         }
         let Some(receiver) = self.0.demux.route(&message) else {
             return note_dropped(UnexpectedInput::UnknownGroup);
@@ -101,7 +117,28 @@ impl Links {
                 "The queue of a group is full, so the connection of a dispatcher is not read"
             );
             let _ = driver.inputs.send(input).await;
+            // The pings that follow have waited in the socket, so they say nothing about the present link.
+            last.unanswered_since = None;
         }
+    }
+
+    /// Returns false for a ping that reports unanswered pings on a new connection. Otherwise each new connection over a link that fails in
+    /// one direction would count as a way to the dispatcher, for NOTIFYs and for the verdict.
+    fn admit_ping(&self, link: LinkId, message: &Message, last: &mut LastSender) -> bool {
+        if UdpListeners::of(message).is_none() {
+            return true;
+        }
+        if message.extension(ProcessContact::UNANSWERED_HEADER).is_none() {
+            last.unanswered_since = None;
+            return true;
+        }
+        // This response is as large as the ping and waits for no group, so the reports end unless the link is broken.
+        self.respond(link, self.0.processes.list_dispatchers(message));
+        let is_in_use = self.pings(link);
+        if is_in_use {
+            last.unanswered_since.get_or_insert_with(Instant::now);
+        }
+        is_in_use
     }
 
     /// A phone may have subscriptions in any group.

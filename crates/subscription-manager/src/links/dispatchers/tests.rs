@@ -4,6 +4,7 @@ use sip::Transport;
 use sip::control::{RequestOrigin, UdpListeners};
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
+use verdict::ProcessContact;
 
 use super::*;
 use crate::links::stand_in::tests::notify;
@@ -14,12 +15,22 @@ async fn dispatcher(manager: SocketAddr, inner: &str, listener: &str) -> TcpStre
     let mut stream = TcpStream::connect(manager).await.unwrap();
     let listeners = UdpListeners { present: vec![listener.parse().unwrap()], absent: vec![] };
     stream.write_all(&ping_of(inner, manager, &listeners)).await.unwrap();
+    read_list(&mut stream).await;
+    stream
+}
+
+async fn read_list(stream: &mut TcpStream) {
     let mut list = Vec::new();
     while !list.ends_with(b"\r\n\r\n") {
         list.push(stream.read_u8().await.unwrap());
     }
     assert!(list.starts_with(b"SIP/2.0 100 "));
-    stream
+}
+
+/// Returns the ping of a dispatcher that receives nothing.
+fn unanswered_ping(inner: &str, manager: SocketAddr) -> Bytes {
+    let ping = sip::Message::parse(ping_of(inner, manager, &UdpListeners::default()), &LIMITS).unwrap();
+    sip::Edit::new(&ping).append(ProcessContact::UNANSWERED_HEADER, 2.to_string()).finish()
 }
 
 fn ping_of(inner: &str, manager: SocketAddr, listeners: &UdpListeners) -> Bytes {
@@ -89,6 +100,52 @@ async fn a_silent_dispatcher_is_logged_with_its_addresses() {
     for name in [&silent.local_addr().unwrap().to_string(), "10.0.0.2:7000"] {
         assert!(line.contains(name), "{name} in {line}");
     }
+}
+
+#[tokio::test]
+async fn a_dispatcher_that_pings_but_receives_nothing_loses_its_connection() {
+    const INNER: &str = "10.0.0.2:7000";
+    let log = Log::default();
+    let subscriber = tracing_subscriber::fmt().with_ansi(false).with_writer(log.clone()).finish();
+    let _logged = tracing::subscriber::set_default(subscriber);
+    let links =
+        links(LinkLimits { silence: Duration::from_secs(4), ..LinkLimits::default() }, &Secret::new("lab"));
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let manager = listener.local_addr().unwrap();
+    tokio::spawn(links.clone().serve(listener, CancellationToken::new()));
+    let mut stream = dispatcher(manager, INNER, "192.0.2.1:5060").await;
+    let reached = links.reached();
+    assert_eq!(reached.borrow().len(), 1);
+
+    let mut pings = tokio::time::interval(placement::timeouts::PING);
+    for _ in 0..40 {
+        pings.tick().await;
+        if reached.borrow().is_empty() || stream.write_all(&unanswered_ping(INNER, manager)).await.is_err() {
+            break;
+        }
+    }
+
+    assert!(reached.borrow().is_empty());
+    assert!(log.text().contains("a dispatcher that receives nothing"));
+}
+
+#[tokio::test]
+async fn a_new_connection_counts_only_when_its_dispatcher_receives_again() {
+    const INNER: &str = "10.0.0.2:7000";
+    let links = links(LinkLimits { silence: Duration::MAX, ..LinkLimits::default() }, &Secret::new("lab"));
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let manager = listener.local_addr().unwrap();
+    tokio::spawn(links.clone().serve(listener, CancellationToken::new()));
+    let mut stream = TcpStream::connect(manager).await.unwrap();
+    let reached_and_seen = || (links.reached().borrow().len(), links.processes().sightings().len());
+
+    stream.write_all(&unanswered_ping(INNER, manager)).await.unwrap();
+    read_list(&mut stream).await;
+    assert_eq!(reached_and_seen(), (0, 0));
+
+    stream.write_all(&ping_of(INNER, manager, &UdpListeners::default())).await.unwrap();
+    read_list(&mut stream).await;
+    assert_eq!(reached_and_seen(), (1, 1));
 }
 
 #[tokio::test]
