@@ -1,17 +1,16 @@
 //! `vedette ctl audit`: who changed what of whom.
 
-use std::io::Write;
-
 use http_api::json::{Audit, AuditedChange};
 use http_api::query::{AuditQuery, TableFormat};
 use http_api::routes;
 
 use super::client::Client;
 use super::failure::Failure;
+use super::output::Output;
 use super::table::Align::{Left, Whole};
 use super::table::Table;
 use super::view::moment;
-use super::{answer, warn};
+use super::warn;
 
 /// The entries of a table without `--limit`.
 const LATEST: u32 = 50;
@@ -40,7 +39,7 @@ pub struct Args {
     format: Option<String>,
 }
 
-pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
+pub async fn run(client: &Client, args: Args, out: &mut Output<'_>) -> Result<(), Failure> {
     let Args { words, from, to, limit, format } = args;
     let query = AuditQuery {
         search: Some(words.join(" ")).filter(|search| !search.is_empty()),
@@ -50,10 +49,10 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write
         format: format.is_some().then_some(TableFormat::Csv),
     };
     if format.is_some() {
-        return client.export(routes::AUDIT.query(&query), out).await;
+        return client.export(routes::AUDIT.query(&query), out.writer).await;
     }
     let audit = client.call(routes::AUDIT.query(&query)).await?;
-    answer(out, as_json, &audit, view)?;
+    out.answer(&audit, view)?;
     if audit.partial {
         warn("only changes of the directory are audited, because `manager.audit` is off");
     }

@@ -21,7 +21,6 @@ mod script;
 mod server;
 mod test_request;
 
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -32,6 +31,7 @@ use server::Server;
 use tls::ExternalTlsFiles;
 
 use super::failure::Failure;
+use super::output::Output;
 use crate::path_flag;
 
 /// The script for the example billing server.
@@ -93,15 +93,21 @@ struct Check {
     sample: bool,
 }
 
-pub async fn run(args: Args, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
+pub async fn run(args: Args, out: &mut Output<'_>) -> Result<(), Failure> {
     let Command::Check(args) = args.command;
     if args.sample {
-        out.write_all(SAMPLE.as_bytes())?;
+        out.writer.write_all(SAMPLE.as_bytes())?;
         return Ok(());
     }
     let (Some(url), Some(script), false) = (&args.url, &args.script, args.list) else {
         for check in CHECKS {
-            writeln!(out, "{:<width$}  {}", check.name, check.expects, width = checks::longest_name())?;
+            writeln!(
+                out.writer,
+                "{:<width$}  {}",
+                check.name,
+                check.expects,
+                width = checks::longest_name()
+            )?;
         }
         return Ok(());
     };
@@ -112,12 +118,12 @@ pub async fn run(args: Args, as_json: bool, out: &mut dyn Write) -> Result<(), F
         .await
         .map_err(Failure::Usage)?;
 
-    let mut report = Report::new(url, as_json);
+    let mut report = Report::new(url, out.as_json);
     for check in CHECKS {
         let outcome = check.run(&script, &mut server).await;
-        report.add(out, check, outcome)?;
+        report.add(out.writer, check, outcome)?;
     }
-    report.end(out, &mut server)
+    report.end(out.writer, &mut server)
 }
 
 fn load(path: &Path) -> Result<Script, Failure> {

@@ -20,6 +20,7 @@ use tempfile::{NamedTempFile, TempPath};
 use self::check::RunningCheck;
 use super::client::Client;
 use super::failure::Failure;
+use super::output::Output;
 use crate::backup_encryption::Recipients;
 use crate::backup_progress::{Progress, Seen, size};
 use crate::path_flag;
@@ -82,16 +83,16 @@ const NAME: &str = "vedette-%Y%m%dT%H%M%SZ.backup";
 /// Follows that name if the backup is encrypted.
 const ENCRYPTED: &str = ".age";
 
-pub async fn run(client: &Client, args: &Args, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
+pub async fn run(client: &Client, args: &Args, out: &mut Output<'_>) -> Result<(), Failure> {
     let written = tokio::select! {
-        written = write(client, args, out) => written?,
+        written = write(client, args, out.writer) => written?,
         _ = tokio::signal::ctrl_c() => return Err(Failure::Incomplete("it was interrupted".into())),
     };
-    let text = if as_json { serde_json::to_string_pretty(&written)? } else { written.to_string() };
+    let text = if out.as_json { serde_json::to_string_pretty(&written)? } else { written.to_string() };
     match is_output(&args.file) {
         // Standard output has the backup.
         true => eprintln!("{text}"),
-        false => writeln!(out, "{text}")?,
+        false => writeln!(out.writer, "{text}")?,
     }
     Ok(())
 }

@@ -1,6 +1,5 @@
 //! `vedette ctl calendar`: the calendar of a user, and its health.
 
-use std::io::Write;
 use std::path::PathBuf;
 
 use http_api::json::{HealthStatus, ShownCalendar};
@@ -11,9 +10,10 @@ use serde_json::json;
 
 use super::client::Client;
 use super::failure::Failure;
+use super::output::Output;
 use super::table::printable;
 use super::view::{fields, moment};
-use super::{answer, calls, names, path_flag, secret, warn};
+use super::{calls, names, path_flag, secret, warn};
 
 #[derive(Debug, clap::Args)]
 #[command(
@@ -71,7 +71,7 @@ struct Set {
     shows_titles: bool,
 }
 
-pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
+pub async fn run(client: &Client, args: Args, out: &mut Output<'_>) -> Result<(), Failure> {
     let (Step::Show { person } | Step::Set(Set { person, .. }) | Step::Remove { person }) = &args.step;
     let address = names::address(client, person.clone()).await?;
     let is_shown = matches!(args.step, Step::Show { .. });
@@ -79,7 +79,7 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write
         Step::Show { .. } => client.call(routes::CALENDAR.at([&address])).await?,
         Step::Set(set) => {
             let calendar = set.send(client, &address).await?;
-            if calendar.health.status == HealthStatus::Unknown && !as_json {
+            if calendar.health.status == HealthStatus::Unknown && !out.as_json {
                 eprintln!(
                     "vedette ctl: the URL is being read; `vedette ctl calendar show {address}` has the result"
                 );
@@ -88,15 +88,15 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write
         }
         Step::Remove { .. } => {
             client.call(routes::REMOVE_CALENDAR.at([&address])).await?;
-            return answer(out, as_json, &json!({ "removed": address }), |_| {
-                format!("removed the calendar of {address}")
-            });
+            return out
+                .answer(&json!({ "removed": address }), |_| format!("removed the calendar of {address}"));
         }
     };
     let is_new = |remark: &&String| !calendar.health.passed_over.contains(remark);
     calendar.passed_over.iter().filter(is_new).chain([&calendar.warning]).for_each(|warning| warn(warning));
-    let meeting = if is_shown && !as_json { present_meeting(client, &address).await } else { String::new() };
-    answer(out, as_json, &calendar, |calendar| view(&address, calendar, meeting.clone()))
+    let meeting =
+        if is_shown && !out.as_json { present_meeting(client, &address).await } else { String::new() };
+    out.answer(&calendar, |calendar| view(&address, calendar, meeting.clone()))
 }
 
 /// Returns the status that the calendar sets at this moment; empty if the sources cannot be read.

@@ -1,7 +1,7 @@
 //! `vedette ctl calls`: what happens to the calls of a user.
 
 use std::collections::BTreeSet;
-use std::io::{Read, Write};
+use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use http_api::json::{CallAction, CallDecision, CallRulesDocument, ExplainedCause, RuleHandling};
@@ -12,6 +12,7 @@ use http_api::routes;
 use super::client::Client;
 use super::failure::Failure;
 use super::names;
+use super::output::Output;
 use super::table::printable;
 
 /// The users of the demo that have a public password.
@@ -32,7 +33,7 @@ pub struct Calls {
     remove: bool,
 }
 
-pub async fn run(client: &Client, args: Calls, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
+pub async fn run(client: &Client, args: Calls, out: &mut Output<'_>) -> Result<(), Failure> {
     let Calls { uri, from, set, remove } = args;
     let uri = names::address(client, uri).await?;
     if remove {
@@ -48,7 +49,7 @@ pub async fn run(client: &Client, args: Calls, as_json: bool, out: &mut dyn Writ
     let all = serde_json::json!({ "rules": rules, "decision": decision });
     let mut notes = String::new();
     for account in demo_addresses(&uri, &from) {
-        if !as_json && is_refused_beside_pbx(client, &account).await {
+        if !out.as_json && is_refused_beside_pbx(client, &account).await {
             notes += &format!(
                 "\nthe account {account} is refused; if it is a demo account, it needs another SIP password to work beside a PBX"
             );
@@ -60,9 +61,7 @@ pub async fn run(client: &Client, args: Calls, as_json: bool, out: &mut dyn Writ
     } else {
         format!("rules: {}", serde_json::to_string_pretty(&rules)?)
     };
-    super::answer(out, as_json, &all, |_| {
-        format!("a call to {}{from} {}{notes}\n\n{rules}", printable(&uri), view(&decision))
-    })
+    out.answer(&all, |_| format!("a call to {}{from} {}{notes}\n\n{rules}", printable(&uri), view(&decision)))
 }
 
 /// Returns the addresses of the called user and the caller, if they have the name of a demo account.

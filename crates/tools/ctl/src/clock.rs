@@ -1,13 +1,12 @@
 //! `vedette ctl clock`: shows whether the clocks of the managers agree, and confirms their time.
 
-use std::io::Write;
-
 use http_api::json::{BackgroundWork, ConfirmTime, Work};
 use http_api::routes;
 use jiff::{SignedDuration, Timestamp};
 
 use super::client::Client;
 use super::failure::Failure;
+use super::output::Output;
 use super::table::printable;
 use super::terminal::confirm;
 use super::view::span;
@@ -27,12 +26,7 @@ pub enum Step {
 /// The status is some seconds old.
 const TOLERANCE: SignedDuration = SignedDuration::from_secs(30);
 
-pub async fn run(
-    client: &Client,
-    step: Option<Step>,
-    as_json: bool,
-    out: &mut dyn Write,
-) -> Result<(), Failure> {
+pub async fn run(client: &Client, step: Option<Step>, out: &mut Output<'_>) -> Result<(), Failure> {
     match step.unwrap_or(Step::Status) {
         Step::Status => {
             let clock = client
@@ -47,7 +41,7 @@ pub async fn run(
                         .into(),
                 )
             })?;
-            super::answer(out, as_json, &clock, |clock| describe(clock, Timestamp::now()))
+            out.answer(&clock, |clock| describe(clock, Timestamp::now()))
         }
         Step::Confirm { yes } => {
             if !yes {
@@ -59,9 +53,7 @@ pub async fn run(
             let now = Timestamp::now();
             client.call(routes::CONFIRM_TIME.body(&ConfirmTime { time: format!("{now:.0}") })).await?;
             let confirmed = serde_json::json!({ "time": format!("{now:.0}") });
-            super::answer(out, as_json, &confirmed, |_| {
-                "the cluster has the time of the managers' clocks".to_owned()
-            })
+            out.answer(&confirmed, |_| "the cluster has the time of the managers' clocks".to_owned())
         }
     }
 }

@@ -1,6 +1,5 @@
 //! `vedette ctl connectors`: reports of presence to other systems.
 
-use std::io::Write;
 use std::path::PathBuf;
 
 use http_api::json::{Connector, ConnectorState, Connectors, HealthStatus};
@@ -11,6 +10,7 @@ use serde_json::Value;
 use super::calls::text;
 use super::client::Client;
 use super::failure::Failure;
+use super::output::Output;
 use super::table::{Align, Table, printable};
 
 #[derive(Debug, clap::Args)]
@@ -28,9 +28,9 @@ pub struct Args {
     remove: bool,
 }
 
-pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
+pub async fn run(client: &Client, args: Args, out: &mut Output<'_>) -> Result<(), Failure> {
     let (name, is_removal) = match (args.name, args.removed) {
-        (None, _) => return super::answer(out, as_json, &client.call(routes::CONNECTORS).await?, list),
+        (None, _) => return out.answer(&client.call(routes::CONNECTORS).await?, list),
         (Some(name), None) => (name, args.remove),
         (Some(verb), Some(name)) if verb == "remove" || verb == "delete" => (name, true),
         (Some(_), Some(word)) => {
@@ -39,7 +39,7 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write
     };
     if is_removal {
         client.call(routes::REMOVE_CONNECTOR.at([&name])).await?;
-        return super::answer(out, as_json, &serde_json::json!({ "removed": name }), |_| {
+        return out.answer(&serde_json::json!({ "removed": name }), |_| {
             format!("{} is removed\n", printable(&name))
         });
     }
@@ -48,12 +48,12 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write
         None => match client.call(routes::CONNECTOR.at([&name])).await {
             // `list` is the verb only if no connector has that name.
             Err(Failure::Refused { status: 404, .. }) if name == "list" => {
-                return super::answer(out, as_json, &client.call(routes::CONNECTORS).await?, list);
+                return out.answer(&client.call(routes::CONNECTORS).await?, list);
             }
             connector => connector?,
         },
     };
-    super::answer(out, as_json, &connector, one)
+    out.answer(&connector, one)
 }
 
 pub fn list(Connectors { connectors }: &Connectors) -> String {

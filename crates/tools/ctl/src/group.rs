@@ -1,7 +1,6 @@
 //! `vedette ctl group`: lists the Raft groups of the presentities, and splits one.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::Write;
 use std::time::Duration;
 
 use http_api::json::{ClusterStatus, GroupHolders, GroupSplit, Member, NewGroup, NodeStatus};
@@ -12,6 +11,7 @@ use verdict::FindingKind;
 
 use super::client::Client;
 use super::failure::Failure;
+use super::output::Output;
 use super::table::Align::{Left, Right};
 use super::table::{Table, printable};
 use super::view::{findings, newest, nodes};
@@ -87,12 +87,7 @@ const SPLIT: Duration = Duration::from_secs(120);
 const USUAL_SPLIT: Duration = Duration::from_secs(5);
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
-pub async fn run(
-    client: &Client,
-    step: Option<Step>,
-    as_json: bool,
-    out: &mut dyn Write,
-) -> Result<(), Failure> {
+pub async fn run(client: &Client, step: Option<Step>, out: &mut Output<'_>) -> Result<(), Failure> {
     let cluster = match step.unwrap_or(Step::List) {
         Step::List => client.call(routes::STATUS).await?,
         Step::Split { group } => {
@@ -105,7 +100,7 @@ pub async fn run(
     if nodes(&cluster).next().is_none() {
         return Err(Failure::NotDone("no manager answers; `vedette ctl status` shows why".to_owned()));
     }
-    super::answer(out, as_json, &Groups::of(&cluster), Groups::view)
+    out.answer(&Groups::of(&cluster), Groups::view)
 }
 
 /// Returns the [`changes`], and a line for each group that is out of service.

@@ -1,13 +1,12 @@
 //! `vedette ctl history`: the recorded changes of a presentity or of many, and their deletion.
 
-use std::io::Write;
-
 use http_api::query::{ExportFormat, ExportQuery, HistoryFormat, HistoryQuery};
 use http_api::routes;
 
 use super::client::Client;
 use super::failure::Failure;
-use super::{answer, names, view, warn};
+use super::output::Output;
+use super::{names, view, warn};
 
 /// The changes that the API returns without a range and a limit.
 const LATEST: usize = 32;
@@ -40,7 +39,7 @@ enum Format {
     Ndjson,
 }
 
-pub async fn run(client: &Client, args: History, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
+pub async fn run(client: &Client, args: History, out: &mut Output<'_>) -> Result<(), Failure> {
     let History { uri, from, to, limit, format, delete } = args;
     let uri = match uri {
         Some(uri) => Some(names::address_or_domain(client, uri).await?),
@@ -65,7 +64,7 @@ pub async fn run(client: &Client, args: History, as_json: bool, out: &mut dyn Wr
                 warn(&format!("{uri} had no recorded changes; check how the address is written"));
             }
             let deleted = serde_json::json!({ "presentity": uri, "deleted": true });
-            answer(out, as_json, &deleted, |_| format!("Deleted the recorded changes of {uri}"))
+            out.answer(&deleted, |_| format!("Deleted the recorded changes of {uri}"))
         }
         (Some(uri), format) => {
             let format = match format {
@@ -79,12 +78,12 @@ pub async fn run(client: &Client, args: History, as_json: bool, out: &mut dyn Wr
             let count = match format {
                 HistoryFormat::Csv | HistoryFormat::Ndjson => {
                     let text = client.text(response).await?;
-                    out.write_all(text.as_bytes())?;
+                    out.writer.write_all(text.as_bytes())?;
                     text.lines().count().saturating_sub(usize::from(format == HistoryFormat::Csv))
                 }
                 HistoryFormat::Json => {
                     let history = client.decoded(response).await?;
-                    answer(out, as_json, &history, view::history)?;
+                    out.answer(&history, view::history)?;
                     history.changes.len()
                 }
             };
@@ -105,11 +104,11 @@ pub async fn run(client: &Client, args: History, as_json: bool, out: &mut dyn Wr
         (None, format) => {
             let format = match format {
                 Some(Format::Ndjson) => ExportFormat::Ndjson,
-                None if as_json => ExportFormat::Ndjson,
+                None if out.as_json => ExportFormat::Ndjson,
                 Some(Format::Csv) | None => ExportFormat::Csv,
             };
             let query = ExportQuery { format, domain: uri, from, to };
-            client.export(routes::EXPORT_HISTORY.query(&query), out).await
+            client.export(routes::EXPORT_HISTORY.query(&query), out.writer).await
         }
     }
 }

@@ -1,11 +1,10 @@
 //! `vedette ctl hold release`: lets a cluster that was restored under another secret have effects outside.
 
-use std::io::Write;
-
 use http_api::routes;
 
 use super::client::Client;
 use super::failure::Failure;
+use super::output::Output;
 
 #[derive(Clone, Copy, Debug, clap::Subcommand)]
 pub enum Step {
@@ -13,10 +12,10 @@ pub enum Step {
     Release,
 }
 
-pub async fn run(client: &Client, step: Step, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
+pub async fn run(client: &Client, step: Step, out: &mut Output<'_>) -> Result<(), Failure> {
     let Step::Release = step;
     client.call(routes::RELEASE_HOLD).await?;
-    super::answer(out, as_json, &serde_json::json!({ "is_held": false }), |_| {
+    out.answer(&serde_json::json!({ "is_held": false }), |_| {
         "the cluster is released: its connectors, PBXs, peers and calendars run".to_owned()
     })
 }

@@ -1,15 +1,13 @@
 //! `vedette ctl people invite-all`: invitations as a file for a mail merge.
 
-use std::io::Write;
-
 use http_api::json::NewInvitations;
 use http_api::names::CSV;
 use http_api::routes;
 use url::Url;
 
-use super::answer;
 use super::client::Client;
 use super::failure::Failure;
+use super::output::Output;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -31,12 +29,7 @@ pub struct InviteAll {
     base_url: Option<Url>,
 }
 
-pub async fn run(
-    client: &Client,
-    args: InviteAll,
-    as_json: bool,
-    out: &mut dyn Write,
-) -> Result<(), Failure> {
+pub async fn run(client: &Client, args: InviteAll, out: &mut Output<'_>) -> Result<(), Failure> {
     check_base_url(client, args.base_url.as_ref())?;
     let call = routes::INVITE_ALL.body(&NewInvitations {
         domain: args.domain.unwrap_or_default(),
@@ -44,10 +37,10 @@ pub async fn run(
         again: args.again,
         base_url: args.base_url.map(String::from).unwrap_or_default(),
     });
-    if as_json {
-        return answer(out, true, &client.call(call).await?, |_| String::new());
+    if out.as_json {
+        return out.answer(&client.call(call).await?, |_| String::new());
     }
-    client.export(call.accepting(CSV), out).await
+    client.export(call.accepting(CSV), out.writer).await
 }
 
 /// Refuses to make links to an API that only this command serves.

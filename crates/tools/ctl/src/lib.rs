@@ -24,6 +24,7 @@ mod list_file;
 mod logins;
 mod member;
 mod names;
+mod output;
 mod pbx;
 mod people;
 mod phones;
@@ -57,7 +58,7 @@ use futures_util::future::LocalBoxFuture;
 use http_api::json;
 use http_api::query::PresenceQuery;
 use http_api::routes;
-use serde::Serialize;
+use output::Output;
 pub use table::printable;
 pub use token::token_file;
 pub use usage::usage_error;
@@ -440,18 +441,19 @@ pub fn run(args: Args, local: Option<LocalApi>) -> LocalBoxFuture<'static, ExitC
                 ),
                 None => client,
             };
-            let mut out: Box<dyn Write> = match std::io::stdout() {
+            let mut writer: Box<dyn Write> = match std::io::stdout() {
                 out if out.is_terminal() => Box::new(terminal::Filtered::new(out)),
                 out => Box::new(out),
             };
+            let mut out = Output { writer: &mut writer, as_json: args.json };
             let client = client.within_tenant(args.tenant.clone());
             if let Some(name) = &args.tenant {
                 let chosen = tenant::chosen(&client, name).await?;
                 if matches!(command, Command::Status { check: false, settings: false }) {
-                    return tenant::status(&client, &chosen, args.json, &mut out).await;
+                    return tenant::status(&client, &chosen, &mut out).await;
                 }
             }
-            perform(&client, command, args.json, &mut out).await
+            perform(&client, command, &mut out).await
         };
         match done.await {
             // The reader of a pipe has ended, as in `vedette ctl watch ... | head`.
@@ -475,12 +477,7 @@ pub fn path_flag() -> impl TypedValueParser<Value = PathBuf> {
     PathBufValueParser::new().try_map(|path| settings::in_home(path, std::env::var_os("HOME").as_deref()))
 }
 
-async fn perform(
-    client: &Client,
-    mut command: Command,
-    as_json: bool,
-    out: &mut dyn Write,
-) -> Result<(), Failure> {
+async fn perform(client: &Client, mut command: Command, out: &mut Output<'_>) -> Result<(), Failure> {
     if let Command::Presence { uri, .. }
     | Command::Sources { uri }
     | Command::Watchers { uri }
@@ -491,26 +488,22 @@ async fn perform(
         *uri = names::address(client, std::mem::take(uri)).await?;
     }
     match command {
-        Command::Status { check: false, settings: false } => status::run(client, as_json, out).await,
-        Command::Status { check: true, .. } => status::check(client, as_json, out).await,
-        Command::Status { settings: true, .. } => status::settings(client, as_json, out).await,
-        Command::Presence { uri, consistent } => answer(
-            out,
-            as_json,
+        Command::Status { check: false, settings: false } => status::run(client, out).await,
+        Command::Status { check: true, .. } => status::check(client, out).await,
+        Command::Status { settings: true, .. } => status::settings(client, out).await,
+        Command::Presence { uri, consistent } => out.answer(
             &client.call(routes::PRESENCE.at([&uri]).query(&PresenceQuery { consistent })).await?,
             view::presence,
         ),
         Command::Sources { uri } => {
-            answer(out, as_json, &client.call(routes::SOURCES.at([&uri])).await?, view::sources)
+            out.answer(&client.call(routes::SOURCES.at([&uri])).await?, view::sources)
         }
         Command::Watchers { uri } => {
-            answer(out, as_json, &client.call(routes::WATCHERS.at([&uri])).await?, view::watchers)
+            out.answer(&client.call(routes::WATCHERS.at([&uri])).await?, view::watchers)
         }
-        Command::Phones { uri } => {
-            answer(out, as_json, &client.call(routes::PHONES.at([&uri])).await?, phones::view)
-        }
-        Command::Watch { uri } => watch::until_interrupted(client, &uri, as_json, out).await,
-        Command::History(args) => history::run(client, args, as_json, out).await,
+        Command::Phones { uri } => out.answer(&client.call(routes::PHONES.at([&uri])).await?, phones::view),
+        Command::Watch { uri } => watch::until_interrupted(client, &uri, out).await,
+        Command::History(args) => history::run(client, args, out).await,
         Command::Publish(Publish { uri, source, remove: true, .. }) => {
             let before = client.call(routes::SOURCES.at([&uri])).await.ok();
             let done = client.call(routes::REMOVE_SOURCE.at([&uri, &source])).await?;
@@ -521,7 +514,7 @@ async fn perform(
                 let remedy = names::did_you_mean(&source, live, "`vedette ctl sources` lists the sources");
                 warn(&format!("{uri} had no source {source:?}; {remedy}"));
             }
-            answer(out, as_json, &done, view::removed)
+            out.answer(&done, view::removed)
         }
         Command::Publish(publish) => {
             let body = json::SetSource {
@@ -534,32 +527,32 @@ async fn perform(
             let done =
                 client.call(routes::SET_SOURCE.at([&publish.uri, &publish.source]).body(&body)).await?;
             warn(&done.warning);
-            if !as_json && done.status.is_empty() {
+            if !out.as_json && done.status.is_empty() {
                 report_other_status(client, &publish.uri, &body.status).await;
             }
-            answer(out, as_json, &done, |done| view::published(done, &body))
+            out.answer(&done, |done| view::published(done, &body))
         }
-        Command::Policy(args) => policy::policy(client, args, as_json, out).await,
-        Command::List(args) => policy::list(client, args, as_json, out).await,
-        Command::Calls(args) => calls::run(client, args, as_json, out).await,
-        Command::Calendar(args) => calendar::run(client, args, as_json, out).await,
-        Command::People(args) => people::run(client, args, as_json, out).await,
-        Command::Tenant(args) => tenant::run(client, args, as_json, out).await,
-        Command::Token(args) => stored_tokens::run(client, args, as_json, out).await,
-        Command::Audit(args) => audit::run(client, args, as_json, out).await,
-        Command::Connectors(args) => connectors::run(client, args, as_json, out).await,
-        Command::Pbx(args) => pbx::run(client, args, as_json, out).await,
-        Command::Explain(args) => policy::explain(client, args, as_json, out).await,
-        Command::Group { step } => group::run(client, step, as_json, out).await,
-        Command::Member { step } => member::run(client, step, as_json, out).await,
-        Command::Site { step } => site::run(client, step, as_json, out).await,
-        Command::Hold { step } => hold::run(client, step, as_json, out).await,
-        Command::Clock { step } => clock::run(client, step, as_json, out).await,
-        Command::Upgrade { step } => upgrade::run(client, step, as_json, out).await,
-        Command::Probe(args) => answer(out, as_json, &probe::run(&args).await?, ToString::to_string),
-        Command::Backup(args) => backup::run(client, &args, as_json, out).await,
-        Command::Support(args) => support::run(client, &args, as_json, out).await,
-        Command::Auth(auth) => auth::run(auth, as_json, out).await,
+        Command::Policy(args) => policy::policy(client, args, out).await,
+        Command::List(args) => policy::list(client, args, out).await,
+        Command::Calls(args) => calls::run(client, args, out).await,
+        Command::Calendar(args) => calendar::run(client, args, out).await,
+        Command::People(args) => people::run(client, args, out).await,
+        Command::Tenant(args) => tenant::run(client, args, out).await,
+        Command::Token(args) => stored_tokens::run(client, args, out).await,
+        Command::Audit(args) => audit::run(client, args, out).await,
+        Command::Connectors(args) => connectors::run(client, args, out).await,
+        Command::Pbx(args) => pbx::run(client, args, out).await,
+        Command::Explain(args) => policy::explain(client, args, out).await,
+        Command::Group { step } => group::run(client, step, out).await,
+        Command::Member { step } => member::run(client, step, out).await,
+        Command::Site { step } => site::run(client, step, out).await,
+        Command::Hold { step } => hold::run(client, step, out).await,
+        Command::Clock { step } => clock::run(client, step, out).await,
+        Command::Upgrade { step } => upgrade::run(client, step, out).await,
+        Command::Probe(args) => out.answer(&probe::run(&args).await?, ToString::to_string),
+        Command::Backup(args) => backup::run(client, &args, out).await,
+        Command::Support(args) => support::run(client, &args, out).await,
+        Command::Auth(auth) => auth::run(auth, out).await,
     }
 }
 
@@ -594,18 +587,6 @@ fn contact(text: &str) -> Result<json::Contact, String> {
     contact
         .filter(|contact| contact.thousandths().is_some())
         .ok_or_else(|| "write it as tel:+4930123456,0.8 with a priority from 0 to 1".to_owned())
-}
-
-fn answer<T: Serialize>(
-    out: &mut dyn Write,
-    as_json: bool,
-    value: &T,
-    view: impl Fn(&T) -> String,
-) -> Result<(), Failure> {
-    let text =
-        if as_json { serde_json::to_string_pretty(value)? } else { table::printable_lines(&view(value)) };
-    writeln!(out, "{}", text.trim_end())?;
-    Ok(())
 }
 
 /// Returns the values of a flag that replaces a list; `None` without the flag. An empty value empties the list.
@@ -761,11 +742,12 @@ mod tests {
         let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
         let client = Client::new(&format!("http://{closed}")).unwrap();
 
-        let failure =
-            perform(&client, Command::Status { check: false, settings: false }, false, &mut Vec::new())
-                .await
-                .unwrap_err()
-                .to_string();
+        let mut out = Output { writer: &mut Vec::new(), as_json: false };
+
+        let failure = perform(&client, Command::Status { check: false, settings: false }, &mut out)
+            .await
+            .unwrap_err()
+            .to_string();
 
         assert!(failure.starts_with(&format!("no server answers at http://{closed}")), "{failure}");
         assert!(failure.contains("start that server") && !failure.contains('\n'), "{failure}");

@@ -1,6 +1,5 @@
 //! `vedette ctl member`: lists and changes the members of the cluster.
 
-use std::io::Write;
 use std::time::Duration;
 
 use http_api::json::{ClusterStatus, MemberRole, MemberState, Members};
@@ -10,6 +9,7 @@ use tokio::time::Instant;
 use super::client::Client;
 use super::failure::Failure;
 use super::group::Progress;
+use super::output::Output;
 use super::table::Align::{Left, Right};
 use super::table::{Table, printable};
 use super::view::nodes;
@@ -49,12 +49,7 @@ const DRAIN: Duration = Duration::from_secs(60);
 const REPORT_EVERY: Duration = Duration::from_secs(5);
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
-pub async fn run(
-    client: &Client,
-    step: Option<Step>,
-    as_json: bool,
-    out: &mut dyn Write,
-) -> Result<(), Failure> {
+pub async fn run(client: &Client, step: Option<Step>, out: &mut Output<'_>) -> Result<(), Failure> {
     let members = match step.unwrap_or(Step::List) {
         Step::List => client.call(routes::MEMBERS).await?,
         Step::Add { name } | Step::Drain { name, undo: true } => {
@@ -74,7 +69,7 @@ pub async fn run(
             until_removed(client, &name, members).await?
         }
     };
-    super::answer(out, as_json, &members, view)
+    out.answer(&members, view)
 }
 
 async fn until_removed(client: &Client, name: &str, mut members: Members) -> Result<Members, Failure> {

@@ -13,6 +13,7 @@ use http_api::routes;
 use super::calls::text;
 use super::client::Client;
 use super::failure::Failure;
+use super::output::Output;
 use super::table::Align::{Left, Right};
 use super::table::{Table, printable, printable_lines};
 
@@ -65,34 +66,32 @@ Examples:
     },
 }
 
-pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
+pub async fn run(client: &Client, args: Args, out: &mut Output<'_>) -> Result<(), Failure> {
     match args.step {
-        Some(Step::Connect(args)) => return connect::run(client, *args, as_json, out).await,
-        Some(Step::Add(add)) => return entry::add(client, *add, as_json, out).await,
-        Some(Step::Check { domain }) => return entry::check(client, domain, as_json, out).await,
-        Some(Step::Remove { domain }) => return remove(client, &domain, as_json, out).await,
+        Some(Step::Connect(args)) => return connect::run(client, *args, out).await,
+        Some(Step::Add(add)) => return entry::add(client, *add, out).await,
+        Some(Step::Check { domain }) => return entry::check(client, domain, out).await,
+        Some(Step::Remove { domain }) => return remove(client, &domain, out).await,
         Some(Step::List) | None => {}
     }
     let Some(domain) = args.domain else {
-        return super::answer(out, as_json, &client.call(routes::PBXS).await?, list);
+        return out.answer(&client.call(routes::PBXS).await?, list);
     };
     if args.remove {
-        return remove(client, &domain, as_json, out).await;
+        return remove(client, &domain, out).await;
     }
     let pbx = match args.set {
         Some(file) => client.call(routes::SET_PBX.at([&domain]).file(JSON, text(&file)?)).await?,
         None => client.call(routes::PBX.at([&domain])).await?,
     };
     // All values are JSON, so this cannot fail.
-    super::answer(out, as_json, &pbx, |pbx| {
-        printable_lines(&serde_json::to_string_pretty(pbx).unwrap_or_default())
-    })
+    out.answer(&pbx, |pbx| printable_lines(&serde_json::to_string_pretty(pbx).unwrap_or_default()))
 }
 
-async fn remove(client: &Client, domain: &str, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
+async fn remove(client: &Client, domain: &str, out: &mut Output<'_>) -> Result<(), Failure> {
     client.call(routes::REMOVE_PBX.at([domain])).await?;
     let text = format!("the PBX of {} is removed", printable(domain));
-    super::answer(out, as_json, &serde_json::json!({ "removed": domain }), |_| text.clone())
+    out.answer(&serde_json::json!({ "removed": domain }), |_| text.clone())
 }
 
 /// Adds the PBXs to the output of `status`. Without a token, and at an older release, there are none.

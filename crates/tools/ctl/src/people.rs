@@ -3,7 +3,6 @@
 pub mod import;
 mod text_flags;
 
-use std::io::Write;
 use std::path::PathBuf;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
@@ -17,10 +16,11 @@ use url::Url;
 
 use super::client::Client;
 use super::failure::Failure;
+use super::output::Output;
 use super::table::Align::{Left, Whole};
 use super::table::{Table, printable};
 use super::view::{fields, moment, or_dash, span};
-use super::{answer, list_flag, names, path_flag, secret, terminal, warn};
+use super::{list_flag, names, path_flag, secret, terminal, warn};
 
 /// The people in one answer of the API.
 const PAGE: u32 = 1000;
@@ -177,24 +177,24 @@ struct Fields {
     publishes_for_domain: Option<bool>,
 }
 
-pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
+pub async fn run(client: &Client, args: Args, out: &mut Output<'_>) -> Result<(), Failure> {
     let address = async |person| names::address(client, person).await;
     match args.step.unwrap_or(Step::List(Filter::default())) {
-        Step::List(filter) => answer(out, as_json, &find(client, None, filter).await?, list),
+        Step::List(filter) => out.answer(&find(client, None, filter).await?, list),
         Step::Search { words, filter } => {
-            answer(out, as_json, &find(client, Some(&words.join(" ")), filter).await?, list)
+            out.answer(&find(client, Some(&words.join(" ")), filter).await?, list)
         }
         Step::Show { person } => {
             let person = client.call(routes::PERSON.at([&address(person).await?])).await?;
             warn(&person.warning);
-            answer(out, as_json, &person, show)
+            out.answer(&person, show)
         }
         Step::Add { address, fields } => {
             let address = names::in_only_domain(client, address).await?;
             let person =
                 client.call(routes::ADD_PERSON.body(&SetPerson { address, ..fields.read().await? })).await?;
             warn(&person.warning);
-            answer(out, as_json, &person, show)
+            out.answer(&person, show)
         }
         Step::Set { person, fields, reset_login } => {
             let (address, change) =
@@ -206,7 +206,7 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write
             }
             let person = client.call(routes::CHANGE_PERSON.at([&address]).body(&change)).await?;
             warn(&person.warning);
-            answer(out, as_json, &person, show)
+            out.answer(&person, show)
         }
         Step::Renumber { person, extension, swap, yes } => {
             let address = address(person).await?;
@@ -218,7 +218,7 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write
             let change = NewExtension { to: extension, swap };
             let person = client.call(routes::RENUMBER_PERSON.at([&address]).body(&change)).await?;
             warn(&person.warning);
-            answer(out, as_json, &person, show)
+            out.answer(&person, show)
         }
         Step::Merge { person, other, preview, yes } => {
             let first = address(person).await?;
@@ -234,30 +234,27 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write
                     merged(&merge(true).await?)
                 ))?;
             }
-            answer(out, as_json, &merge(preview).await?, merged)
+            out.answer(&merge(preview).await?, merged)
         }
-        Step::Questions(answers) => import::questions(client, answers, as_json, out).await,
-        Step::Import(args) => import::run(client, args, as_json, out).await,
+        Step::Questions(answers) => import::questions(client, answers, out).await,
+        Step::Import(args) => import::run(client, args, out).await,
         Step::Export { person: Some(person) } => {
-            client.export(routes::EXPORT_PERSON.at([&address(person).await?]), out).await
+            client.export(routes::EXPORT_PERSON.at([&address(person).await?]), out.writer).await
         }
-        Step::Export { person: None } if as_json => {
-            answer(out, true, &find(client, None, Filter::default()).await?, list)
+        Step::Export { person: None } if out.as_json => {
+            out.answer(&find(client, None, Filter::default()).await?, list)
         }
         Step::Export { person: None } => {
             let table = PeopleSearch { format: Some(TableFormat::Csv), ..PeopleSearch::default() };
-            client.export(routes::PEOPLE.query(&table), out).await
+            client.export(routes::PEOPLE.query(&table), out.writer).await
         }
         Step::Invite { person, base_url } => {
-            answer(out, as_json, &invite(client, &address(person).await?, base_url).await?, invited)
+            out.answer(&invite(client, &address(person).await?, base_url).await?, invited)
         }
-        Step::InviteAll(args) => crate::invitations::run(client, args, as_json, out).await,
-        Step::Sessions { person, end: None, end_all: false } => answer(
-            out,
-            as_json,
-            &client.call(routes::SESSIONS.at([&address(person).await?])).await?,
-            sessions,
-        ),
+        Step::InviteAll(args) => crate::invitations::run(client, args, out).await,
+        Step::Sessions { person, end: None, end_all: false } => {
+            out.answer(&client.call(routes::SESSIONS.at([&address(person).await?])).await?, sessions)
+        }
         Step::Sessions { person, end, .. } => {
             let address = address(person).await?;
             let ended = match &end {
@@ -265,9 +262,9 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write
                 None => client.call(routes::END_SESSIONS.at([&address])).await?,
             };
             let what = end.map_or("all sessions".to_owned(), |id| format!("the session {id}"));
-            answer(out, as_json, &ended, |_| format!("ended {what} of {address}"))
+            out.answer(&ended, |_| format!("ended {what} of {address}"))
         }
-        Step::Erase { person, yes } => answer(out, as_json, &erase(client, person, yes).await?, erased),
+        Step::Erase { person, yes } => out.answer(&erase(client, person, yes).await?, erased),
     }
 }
 

@@ -1,7 +1,6 @@
 //! `vedette ctl policy`, `list` and `explain`: who may see what, and why.
 
 use std::collections::BTreeSet;
-use std::io::Write;
 use std::path::PathBuf;
 
 use http_api::json::{ExplainedCause, Explanation, List, Rule, RuleHandling, Rules};
@@ -12,6 +11,7 @@ use notation::{BadInput, ListedParty, Party};
 use super::client::Client;
 use super::failure::Failure;
 use super::names::{address, address_or_domain, in_only_domain};
+use super::output::Output;
 use super::table::Align::{Left, Right};
 use super::table::{Table, printable};
 use super::view::span;
@@ -98,12 +98,7 @@ impl Handling {
     }
 }
 
-pub async fn policy(
-    client: &Client,
-    args: Policy,
-    as_json: bool,
-    out: &mut dyn Write,
-) -> Result<(), Failure> {
+pub async fn policy(client: &Client, args: Policy, out: &mut Output<'_>) -> Result<(), Failure> {
     let Policy { owner, watchers, except, shows, from, until, .. } = args;
     let owner = address_or_domain(client, owner).await?;
     // A name without a domain belongs to that of the owner.
@@ -138,7 +133,7 @@ pub async fn policy(
             set(client, &owner, id, &rule, &names).await?
         }
     };
-    super::answer(out, as_json, &rules, view_rules)
+    out.answer(&rules, view_rules)
 }
 
 /// Stores a rule instead of those about the same watchers, and warns if the result is not what it says.
@@ -288,12 +283,7 @@ fn plain(watcher: &str) -> &str {
     watcher.strip_prefix("sip:").unwrap_or(watcher)
 }
 
-pub async fn list(
-    client: &Client,
-    args: ListArgs,
-    as_json: bool,
-    out: &mut dyn Write,
-) -> Result<(), Failure> {
+pub async fn list(client: &Client, args: ListArgs, out: &mut Output<'_>) -> Result<(), Failure> {
     let ListArgs { uri, entries, set, remove } = args;
     if ["add", "set", "show", "remove"].contains(&&*uri) && !entries.is_empty() {
         return Err(Failure::Usage(format!(
@@ -311,7 +301,7 @@ pub async fn list(
             super::warn(&format!("{uri} had no entries; check how the address is written"));
         }
         let removed = List { list: uri, ..List::default() };
-        return super::answer(out, as_json, &removed, |list| format!("removed {}\n", printable(&list.list)));
+        return out.answer(&removed, |list| format!("removed {}\n", printable(&list.list)));
     }
     let list = match set {
         Some(file) => {
@@ -330,7 +320,7 @@ pub async fn list(
         }
     };
     super::warn(&list.warning);
-    super::answer(out, as_json, &list, |list| {
+    out.answer(&list, |list| {
         let line = |entry: &String| match list.names.get(entry) {
             Some(name) => format!("  {} <{}>\n", printable(name), printable(entry)),
             None => format!("  {}\n", printable(entry)),
@@ -341,17 +331,12 @@ pub async fn list(
     })
 }
 
-pub async fn explain(
-    client: &Client,
-    args: Explain,
-    as_json: bool,
-    out: &mut dyn Write,
-) -> Result<(), Failure> {
+pub async fn explain(client: &Client, args: Explain, out: &mut Output<'_>) -> Result<(), Failure> {
     let (watcher, presentity) =
         (address(client, args.watcher).await?, address(client, args.presentity).await?);
     let query = ExplainQuery { watcher, presentity, event: args.event.clone() };
     let found = client.call(routes::EXPLAIN.query(&query)).await?;
-    super::answer(out, as_json, &found, |found| view_explanation(found, &args.event))
+    out.answer(&found, |found| view_explanation(found, &args.event))
 }
 
 /// Returns a valid id that is the same for the same watchers: an XML name.

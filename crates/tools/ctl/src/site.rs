@@ -2,7 +2,6 @@
 
 mod switchover;
 
-use std::io::Write;
 use std::time::Duration;
 
 use http_api::json::{ClusterStatus, NodeStatus, Promote, Promotion, Refusal, StandbyCopy};
@@ -12,6 +11,7 @@ use verdict::FindingKind;
 
 use super::client::Client;
 use super::failure::Failure;
+use super::output::Output;
 use super::table::Align::{Left, Right, Whole};
 use super::table::{Table, printable};
 use super::terminal::confirm;
@@ -48,20 +48,13 @@ const WITHDRAWN: &str = "the promotion is withdrawn, and the changes that its fo
     Start the former site, or repeat `vedette ctl site promote`. Restart the dispatchers that have used the founder.\n\
     Start the founder, and each standby that has not answered, only with an empty data folder: together they would replace the former site.";
 
-pub async fn run(
-    client: &Client,
-    step: Option<Step>,
-    as_json: bool,
-    out: &mut dyn Write,
-) -> Result<(), Failure> {
+pub async fn run(client: &Client, step: Option<Step>, out: &mut Output<'_>) -> Result<(), Failure> {
     match step {
-        None => super::answer(out, as_json, &client.call(routes::STATUS).await?, sites),
+        None => out.answer(&client.call(routes::STATUS).await?, sites),
         Some(Step::Switchover { to }) => {
-            super::answer(out, as_json, &switchover::run(client, to, as_json).await?, switchover::summary)
+            out.answer(&switchover::run(client, to, out.as_json).await?, switchover::summary)
         }
-        Some(Step::Promote { yes }) => {
-            super::answer(out, as_json, &promote(client, yes, as_json).await?, promoted)
-        }
+        Some(Step::Promote { yes }) => out.answer(&promote(client, yes, out.as_json).await?, promoted),
         Some(Step::Withdraw { yes }) => {
             if !yes {
                 confirm(
@@ -69,7 +62,7 @@ pub async fn run(
                 )?;
             }
             client.call(routes::WITHDRAW_PROMOTION).await.map_err(with_hint_on_tokens)?;
-            super::answer(out, as_json, &serde_json::json!({ "withdrawn": true }), |_| WITHDRAWN.to_owned())
+            out.answer(&serde_json::json!({ "withdrawn": true }), |_| WITHDRAWN.to_owned())
         }
     }
 }

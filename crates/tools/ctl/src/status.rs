@@ -1,40 +1,39 @@
 //! `vedette ctl status`: the verdict, then the processes and totals, and last the positions in the logs.
 
-use std::io::Write;
-
 use http_api::json::{ClusterStatus, FoundingSetting, ManagerStatus, SeenProcess, SeenRole, Verdict};
 use http_api::routes;
 
 use crate::client::Client;
 use crate::failure::Failure;
+use crate::output::Output;
 use crate::table::Align::{Left, Whole};
 use crate::table::{Table, WIDTH, printable, printable_lines};
-use crate::{answer, group, pbx, view};
+use crate::{group, pbx, view};
 
 /// The width of the severity before a finding.
 const LABEL: usize = "warning: ".len();
 const NO_VERDICT: &str = "the API server is too old to send a verdict: use the `vedette ctl` of its release";
 
-pub async fn run(client: &Client, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
+pub async fn run(client: &Client, out: &mut Output<'_>) -> Result<(), Failure> {
     let cluster: ClusterStatus = client.call(routes::STATUS).await?;
-    answer(out, as_json, &cluster, text)?;
-    if !as_json {
-        pbx::add_to_status(client, out).await?;
-        write!(out, "{}", printable_lines(&view::positions(&cluster)))?;
+    out.answer(&cluster, text)?;
+    if !out.as_json {
+        pbx::add_to_status(client, out.writer).await?;
+        write!(out.writer, "{}", printable_lines(&view::positions(&cluster)))?;
     }
     Ok(())
 }
 
 /// Prints only the verdict, and fails unless the cluster is well.
-pub async fn check(client: &Client, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
+pub async fn check(client: &Client, out: &mut Output<'_>) -> Result<(), Failure> {
     let verdict = client.call(routes::STATUS).await?.verdict;
     let verdict = verdict.ok_or_else(|| Failure::NotDone(NO_VERDICT.to_owned()))?;
     // A reader that ends early must not turn the exit status into a success.
-    let printed = answer(out, as_json, &verdict, verdict_text);
+    let printed = out.answer(&verdict, verdict_text);
     if verdict.is_well { printed } else { Err(Failure::NotDone("the cluster is not well".to_owned())) }
 }
 
-pub async fn settings(client: &Client, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
+pub async fn settings(client: &Client, out: &mut Output<'_>) -> Result<(), Failure> {
     let ClusterStatus { settings, managers, verdict, .. } = client.call(routes::STATUS).await?;
     if settings.is_empty() {
         return Err(Failure::NotDone(why_no_settings(&managers).to_owned()));
@@ -49,7 +48,7 @@ pub async fn settings(client: &Client, as_json: bool, out: &mut dyn Write) -> Re
             crate::warn(&format!("{name} reports no settings, so its values may differ"));
         }
     }
-    answer(out, as_json, &settings, |settings| settings_file(settings))
+    out.answer(&settings, |settings| settings_file(settings))
 }
 
 fn why_no_settings(managers: &[ManagerStatus]) -> &'static str {

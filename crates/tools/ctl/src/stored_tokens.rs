@@ -1,17 +1,16 @@
 //! `vedette ctl token`: the tokens that the directory stores. The token of `ctl` itself is in `token`.
 
-use std::io::Write;
-
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use http_api::json::{NewToken, StoredToken, StoredTokens, TokenRole};
 use http_api::routes;
 
 use super::client::Client;
 use super::failure::Failure;
+use super::output::Output;
 use super::table::Align::{Left, Whole};
 use super::table::{Table, printable};
 use super::view::{moment, or_dash};
-use super::{answer, names, seconds};
+use super::{names, seconds};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -62,9 +61,9 @@ enum Step {
     },
 }
 
-pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
+pub async fn run(client: &Client, args: Args, out: &mut Output<'_>) -> Result<(), Failure> {
     match args.step.unwrap_or(Step::List) {
-        Step::List => answer(out, as_json, &client.call(routes::TOKENS).await?, list),
+        Step::List => out.answer(&client.call(routes::TOKENS).await?, list),
         Step::Add { expires: Some(0), .. } => Err(Failure::Usage(
             "`--expires 0` leaves the token no time: write a duration such as 90d, \
              or leave it out for no end"
@@ -92,16 +91,16 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write
                 }))
                 .await?;
             crate::warn(&token.warning);
-            if !as_json {
+            if !out.as_json {
                 // Standard output has only the secret, for a file or a variable.
                 eprintln!("{}", printable(&made(&token)));
             }
-            answer(out, as_json, &token, |token| token.token.clone())
+            out.answer(&token, |token| token.token.clone())
         }
         Step::Revoke { name } => match client.call(routes::REVOKE_TOKEN.at([&name])).await {
             Ok(token) => {
                 crate::warn(&token.warning);
-                answer(out, as_json, &token, |token| format!("revoked {}", printable(&token.name)))
+                out.answer(&token, |token| format!("revoked {}", printable(&token.name)))
             }
             Err(Failure::Refused { status: 404, mut refusal }) => {
                 let all = client.call(routes::TOKENS).await?.tokens;

@@ -15,7 +15,8 @@ use zip::write::SimpleFileOptions;
 
 use crate::client::Client;
 use crate::failure::Failure;
-use crate::{answer, path_flag, status};
+use crate::output::Output;
+use crate::{path_flag, status};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -39,7 +40,7 @@ struct WrittenArchive {
     missing: Vec<SupportPart>,
 }
 
-pub async fn run(client: &Client, args: &Args, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
+pub async fn run(client: &Client, args: &Args, out: &mut Output<'_>) -> Result<(), Failure> {
     let is_output = args.file == Path::new("-");
     if is_output && io::stdout().is_terminal() {
         let usage = "an archive is binary and cannot be written to a terminal: write a file name, or redirect the output";
@@ -51,14 +52,14 @@ pub async fn run(client: &Client, args: &Args, as_json: bool, out: &mut dyn Writ
     let file = args.file.display().to_string();
     let written = WrittenArchive { file, processes: archive.processes.len(), missing: archive.missing };
     if is_output {
-        out.write_all(&bytes)?;
-        out.flush()?;
-        return answer(&mut io::stderr(), as_json, &written, summary);
+        out.writer.write_all(&bytes)?;
+        out.writer.flush()?;
+        return Output { writer: &mut io::stderr(), as_json: out.as_json }.answer(&written, summary);
     }
     save(&args.file, &bytes).map_err(|error| {
         Failure::Usage(format!("cannot write {}: {error}; name a file in a writable folder", written.file))
     })?;
-    answer(out, as_json, &written, summary)
+    out.answer(&written, summary)
 }
 
 /// Replaces the file only by a complete archive, with mode 0600. A link stays, and its target is replaced.

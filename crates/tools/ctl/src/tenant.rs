@@ -1,6 +1,5 @@
 //! `vedette ctl tenant`: tenants with their domains, options, limits and usage.
 
-use std::io::Write;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -12,12 +11,13 @@ use http_api::routes;
 
 use super::client::Client;
 use super::failure::Failure;
+use super::output::Output;
 use super::status::wrapped;
 use super::table::Align::{Left, Right, Whole};
 use super::table::{Table, printable};
 use super::terminal::confirm;
 use super::view::{fields, or_dash};
-use super::{answer, list_flag, names, path_flag, secret};
+use super::{list_flag, names, path_flag, secret};
 
 /// How often, and after which pause, `remove` looks whether the tenant is gone.
 const REMOVAL_CHECKS: u32 = 240;
@@ -128,7 +128,7 @@ struct Set {
     login: crate::logins::LoginFlags,
 }
 
-pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
+pub async fn run(client: &Client, args: Args, out: &mut Output<'_>) -> Result<(), Failure> {
     let step = args.step.unwrap_or(Step::List);
     let all = match step {
         // A token with the role `usage` may not list the tenants.
@@ -137,8 +137,8 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write
         _ => client.call(routes::TENANTS).await?,
     };
     match step {
-        Step::List => answer(out, as_json, &all, list),
-        Step::Show { name } => answer(out, as_json, find(&all, &name)?, show),
+        Step::List => out.answer(&all, list),
+        Step::Show { name } => out.answer(find(&all, &name)?, show),
         Step::Add(set) if find(&all, &set.name).is_ok_and(|tenant| tenant.defined_in != DefinedIn::File) => {
             let error = format!("there is a tenant {} already", set.name);
             Err(Failure::refused(409, error, "change it with `tenant set`".into()))
@@ -150,26 +150,17 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write
                 found => found?.clone(),
             };
             let change = set.change(stored.issuer).await?;
-            answer(
-                out,
-                as_json,
-                &client.call(routes::SET_TENANT.at([&stored.name]).body(&change)).await?,
-                show,
-            )
+            out.answer(&client.call(routes::SET_TENANT.at([&stored.name]).body(&change)).await?, show)
         }
-        Step::Suspend { name } => {
-            answer(out, as_json, &set_suspended(client, find(&all, &name)?, true).await?, show)
-        }
-        Step::Resume { name } => {
-            answer(out, as_json, &set_suspended(client, find(&all, &name)?, false).await?, show)
-        }
+        Step::Suspend { name } => out.answer(&set_suspended(client, find(&all, &name)?, true).await?, show),
+        Step::Resume { name } => out.answer(&set_suspended(client, find(&all, &name)?, false).await?, show),
         Step::Usage(UsageFlags { name, month, from, to, format }) => {
             let query =
                 UsageQuery { month, from, to, tenant: name, format: format.map(|_| TableFormat::Csv) };
             if query.format.is_some() {
-                return client.export(routes::USAGE.query(&query), out).await;
+                return client.export(routes::USAGE.query(&query), out.writer).await;
             }
-            answer(out, as_json, &client.call(routes::USAGE.query(&query)).await?, usage)
+            out.answer(&client.call(routes::USAGE.query(&query)).await?, usage)
         }
         Step::Remove { name, with_people: true, yes } => {
             let Tenant { people, state, .. } = find(&all, &name)?;
@@ -180,7 +171,7 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write
                 ))?;
             }
             remove_with_people(client, &name).await?;
-            answer(out, as_json, &serde_json::json!({ "removed": name }), |_| {
+            out.answer(&serde_json::json!({ "removed": name }), |_| {
                 format!("removed the tenant {name} with its people")
             })
         }
@@ -189,9 +180,7 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write
             client.call(routes::REMOVE_TENANT.at([name])).await?;
             let what =
                 if *defined_in == DefinedIn::File { "the options of the tenant" } else { "the tenant" };
-            answer(out, as_json, &serde_json::json!({ "removed": name }), |_| {
-                format!("removed {what} {name}")
-            })
+            out.answer(&serde_json::json!({ "removed": name }), |_| format!("removed {what} {name}"))
         }
     }
 }
@@ -207,12 +196,7 @@ pub async fn chosen(client: &Client, name: &str) -> Result<Tenant, Failure> {
 }
 
 /// Shows the tenant of `--tenant` with its health, PBXs, connectors, tokens and latest changes.
-pub async fn status(
-    client: &Client,
-    tenant: &Tenant,
-    as_json: bool,
-    out: &mut dyn Write,
-) -> Result<(), Failure> {
+pub async fn status(client: &Client, tenant: &Tenant, out: &mut Output<'_>) -> Result<(), Failure> {
     let tenants = with_health(client).await?;
     let tenant = find(&tenants, &tenant.name)?;
     let pbxs = client.call(routes::PBXS).await?;
@@ -235,7 +219,7 @@ pub async fn status(
         crate::stored_tokens::list(&tokens),
         audit.as_ref().map_or_else(ToString::to_string, crate::audit::view),
     ];
-    answer(out, as_json, &all, |_| parts.each_ref().map(|part| part.trim_end()).join("\n\n"))
+    out.answer(&all, |_| parts.each_ref().map(|part| part.trim_end()).join("\n\n"))
 }
 
 /// Formats each finding with its remedy.

@@ -1,7 +1,5 @@
 //! `vedette ctl upgrade`: shows, checks and finishes an upgrade to another release.
 
-use std::io::Write;
-
 use cluster::{LEVEL, ReleaseTooOld};
 use http_api::json::{ClusterStatus, MemberRole, Members, UpgradeStatus, VerdictFinding};
 use http_api::routes;
@@ -9,6 +7,7 @@ use verdict::FindingKind;
 
 use super::client::Client;
 use super::failure::Failure;
+use super::output::Output;
 use super::view;
 
 #[derive(Clone, Copy, Debug, clap::Subcommand)]
@@ -28,15 +27,10 @@ struct State {
     members: Option<Members>,
 }
 
-pub async fn run(
-    client: &Client,
-    step: Option<Step>,
-    as_json: bool,
-    out: &mut dyn Write,
-) -> Result<(), Failure> {
+pub async fn run(client: &Client, step: Option<Step>, out: &mut Output<'_>) -> Result<(), Failure> {
     match step.unwrap_or(Step::Status) {
-        Step::Status => super::answer(out, as_json, &client.call(routes::UPGRADE).await?, view::upgrade),
-        Step::Finish => finish(client, as_json, out).await,
+        Step::Status => out.answer(&client.call(routes::UPGRADE).await?, view::upgrade),
+        Step::Finish => finish(client, out).await,
         Step::Check => {
             let status = client.call(routes::STATUS).await?;
             warn_of_billing(&status);
@@ -49,12 +43,12 @@ pub async fn run(
                 return Err(Failure::NotDone(text));
             }
             let checked = serde_json::json!({ "managers": state.status.managers.len() });
-            super::answer(out, as_json, &checked, |_| "an upgrade can begin".to_owned())
+            out.answer(&checked, |_| "an upgrade can begin".to_owned())
         }
     }
 }
 
-async fn finish(client: &Client, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
+async fn finish(client: &Client, out: &mut Output<'_>) -> Result<(), Failure> {
     client.require_token().await?;
     let before = client.call(routes::UPGRADE).await?;
     // This is no question, because scripts run the command, also on a terminal.
@@ -64,7 +58,7 @@ async fn finish(client: &Client, as_json: bool, out: &mut dyn Write) -> Result<(
     }
     let after = client.call(routes::FINISH_UPGRADE).await?;
     let outcome = outcome(before.level, &after).map_err(Failure::NotDone)?;
-    super::answer(out, as_json, &after, |after| format!("{outcome}: {}", view::upgrade(after)))
+    out.answer(&after, |after| format!("{outcome}: {}", view::upgrade(after)))
 }
 
 /// Failing billing is no obstacle, because all other roles can be upgraded meanwhile.

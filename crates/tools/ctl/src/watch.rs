@@ -12,6 +12,7 @@ use http_client::HttpResponse;
 
 use super::client::Client;
 use super::failure::Failure;
+use super::output::Output;
 use super::sse::{Decoder, TooLong};
 use super::view;
 
@@ -21,23 +22,18 @@ const RETRY: Duration = Duration::from_secs(1);
 const MAX_UNAUTHORISED: usize = 5;
 
 /// Follows `uri` until Ctrl-C, which is no error.
-pub async fn until_interrupted(
-    client: &Client,
-    uri: &str,
-    as_json: bool,
-    out: &mut dyn Write,
-) -> Result<(), Failure> {
+pub async fn until_interrupted(client: &Client, uri: &str, out: &mut Output<'_>) -> Result<(), Failure> {
     tokio::select! {
-        failed = follow(client, uri, as_json, out) => failed,
+        failed = follow(client, uri, out) => failed,
         _ = tokio::signal::ctrl_c() => Ok(()),
     }
 }
 
-async fn follow(client: &Client, uri: &str, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
+async fn follow(client: &Client, uri: &str, out: &mut Output<'_>) -> Result<(), Failure> {
     let mut stream = open(client, uri).await?;
     // A script reads only changes, so the heading is for a terminal.
-    let heading = (!as_json && std::io::stdout().is_terminal()).then_some(view::CHANGE_HEADING);
-    let mut screen = Screen { out, as_json, heading, shown: None };
+    let heading = (!out.as_json && std::io::stdout().is_terminal()).then_some(view::CHANGE_HEADING);
+    let mut screen = Screen { out: out.writer, as_json: out.as_json, heading, shown: None };
     loop {
         let reason = screen.show_all(stream).await?;
         notice(&format!("the connection to the API at {} is lost ({reason}); reconnecting", client.api()));
@@ -206,7 +202,9 @@ mod tests {
         let client = Client::new(&serve(events).await).unwrap().with_token_file(file.path().to_owned());
         let mut out = Vec::new();
 
-        follow(&client, "alice@vedette.test", true, &mut out).await.unwrap_err();
+        follow(&client, "alice@vedette.test", &mut Output { writer: &mut out, as_json: true })
+            .await
+            .unwrap_err();
 
         assert_eq!(String::from_utf8(out).unwrap().lines().count(), 2);
     }
@@ -216,7 +214,8 @@ mod tests {
         let client = Client::new(&api().await).unwrap();
         let mut out = Vec::new();
 
-        let ended = follow(&client, "alice@vedette.test", true, &mut out).await;
+        let ended =
+            follow(&client, "alice@vedette.test", &mut Output { writer: &mut out, as_json: true }).await;
 
         assert!(matches!(ended, Err(Failure::Refused { status: 404, .. })), "{ended:?}");
         let lines = String::from_utf8(out).unwrap();

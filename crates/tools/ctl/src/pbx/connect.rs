@@ -3,7 +3,6 @@
 //! The steps are the operations of `tenant add`, `pbx add`, `people import --from pbx`, `people set` and `people invite`. Each step keeps
 //! what is stored already, so the command can be repeated after a failure. It sets no `upstream`, so no call depends on Vedette.
 
-use std::io::Write;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -19,6 +18,7 @@ use url::Url;
 
 use crate::client::Client;
 use crate::failure::Failure;
+use crate::output::Output;
 use crate::table::printable;
 use crate::view::moment;
 use crate::{invitations, names, path_flag, people, secret, warn};
@@ -54,19 +54,12 @@ pub struct Connect {
     base_url: Option<Url>,
 }
 
-/// Prints a line after each step, so that the user of a command that fails knows what is stored. JSON has only the result.
-struct Steps<'o> {
-    out: &'o mut dyn Write,
-    as_json: bool,
-}
-
-pub async fn run(client: &Client, args: Connect, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
+pub async fn run(client: &Client, args: Connect, out: &mut Output<'_>) -> Result<(), Failure> {
     client.require_token().await?;
     invitations::check_base_url(client, args.base_url.as_ref())?;
     let domain = args.domain.trim().to_lowercase();
     let pbxs = client.call(routes::PBXS).await?.pbxs;
     let mut settings = args.laid_over(present_entry(&pbxs, &domain)?).await?;
-    let mut steps = Steps { out, as_json };
 
     let is_new_tenant = add_tenant(client, &domain).await?;
     let check = match checked(client, &domain, &settings).await {
@@ -80,24 +73,24 @@ pub async fn run(client: &Client, args: Connect, as_json: bool, out: &mut dyn Wr
         }
     };
     if is_new_tenant {
-        steps.done("tenant", &format!("{domain} is added"))?;
+        step_done(out, "tenant", &format!("{domain} is added"))?;
     }
     if let Some(kind) = &check.kind {
         settings["kind"] = json!(kind);
     }
     client.call(routes::SET_PBX.at([&domain]).file(JSON, settings.to_string())).await?;
-    steps.done("PBX", "accepts the log-in, and is stored")?;
+    step_done(out, "PBX", "accepts the log-in, and is stored")?;
     // The status names the demo accounts only while they work beyond loopback, so it cannot tell whether this first PBX has ended any.
     if pbxs.is_empty() {
-        steps.done("demo", "any demo accounts have ended, because their passwords are public")?;
+        step_done(out, "demo", "any demo accounts have ended, because their passwords are public")?;
     }
     let pbx = wait_for_states(client, &domain).await?;
-    steps.done("states", "follow the PBX")?;
+    step_done(out, "states", "follow the PBX")?;
     let imported = import(client, &domain).await?;
-    steps.done("people", &imported.summary())?;
+    step_done(out, "people", &imported.summary())?;
     let administrator = appoint(client, &domain, &args.admin).await?;
     let invitation = invite(client, &administrator, args.base_url.clone()).await?;
-    steps.done("admin", format!("{} {}", administrator.address, administrator.name).trim_end())?;
+    step_done(out, "admin", format!("{} {}", administrator.address, administrator.name).trim_end())?;
 
     let result = json!({
         "pbx": pbx,
@@ -105,9 +98,7 @@ pub async fn run(client: &Client, args: Connect, as_json: bool, out: &mut dyn Wr
         "administrator": administrator.address,
         "invitation": invitation,
     });
-    crate::answer(steps.out, as_json, &result, |_| {
-        next_steps(&domain, &administrator, invitation.as_ref(), args.base_url.as_ref())
-    })
+    out.answer(&result, |_| next_steps(&domain, &administrator, invitation.as_ref(), args.base_url.as_ref()))
 }
 
 impl Connect {
@@ -126,13 +117,12 @@ impl Connect {
     }
 }
 
-impl Steps<'_> {
-    fn done(&mut self, step: &str, text: &str) -> Result<(), Failure> {
-        if !self.as_json {
-            writeln!(self.out, "{step:6}  {}", printable(text))?;
-        }
-        Ok(())
+/// Prints a line after each step, so that the user of a command that fails knows what is stored. JSON has only the result.
+fn step_done(out: &mut Output<'_>, step: &str, text: &str) -> Result<(), Failure> {
+    if !out.as_json {
+        writeln!(out.writer, "{step:6}  {}", printable(text))?;
     }
+    Ok(())
 }
 
 /// Returns the settings of the domain's entry, or empty settings.

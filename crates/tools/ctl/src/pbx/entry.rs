@@ -1,6 +1,5 @@
 //! `vedette ctl pbx add` and `check`. A manager performs the check.
 
-use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use http_api::json::{BackgroundWork, PbxCheck, PbxVerdict};
@@ -8,10 +7,10 @@ use http_api::names::JSON;
 use http_api::routes;
 use serde_json::{Value, json};
 
-use crate::answer;
 use crate::calls::text;
 use crate::client::Client;
 use crate::failure::Failure;
+use crate::output::Output;
 use crate::table::printable;
 
 #[derive(Debug, clap::Args)]
@@ -61,7 +60,7 @@ pub struct Add {
     force: bool,
 }
 
-pub async fn add(client: &Client, args: Add, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
+pub async fn add(client: &Client, args: Add, out: &mut Output<'_>) -> Result<(), Failure> {
     let domain = &args.domain;
     let present = match client.call(routes::PBX.at([domain])).await {
         Ok(pbx) => Value::Object(pbx.settings),
@@ -79,7 +78,7 @@ pub async fn add(client: &Client, args: Add, as_json: bool, out: &mut dyn Write)
     }
     let check = client.call(routes::CHECK_PBX.at([domain]).file(JSON, settings.to_string())).await?;
     if failed(&check) > 0 && !args.force {
-        answer(out, as_json, &check, report)?;
+        out.answer(&check, report)?;
         return Err(Failure::NotDone(
             "a part fails, so nothing was stored; correct it, or add --force".into(),
         ));
@@ -96,15 +95,10 @@ pub async fn add(client: &Client, args: Add, as_json: bool, out: &mut dyn Write)
             "a PBX ends the demo accounts, such as alice and admin, because their passwords are public",
         );
     }
-    answer(out, as_json, &check, |check| format!("{}\nthe PBX of {} is stored", report(check), check.domain))
+    out.answer(&check, |check| format!("{}\nthe PBX of {} is stored", report(check), check.domain))
 }
 
-pub async fn check(
-    client: &Client,
-    domain: Option<String>,
-    as_json: bool,
-    out: &mut dyn Write,
-) -> Result<(), Failure> {
+pub async fn check(client: &Client, domain: Option<String>, out: &mut Output<'_>) -> Result<(), Failure> {
     let domain = match domain {
         Some(domain) => domain,
         None => match &client.call(routes::PBXS).await?.pbxs[..] {
@@ -118,7 +112,7 @@ pub async fn check(
         },
     };
     let check = client.call(routes::CHECK_PBX.at([&domain]).file(JSON, "{}")).await?;
-    answer(out, as_json, &check, report)?;
+    out.answer(&check, report)?;
     let worked = check.findings.iter().filter(|finding| finding.verdict == PbxVerdict::Works).count();
     match failed(&check) {
         0 => Ok(()),

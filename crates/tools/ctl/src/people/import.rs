@@ -1,6 +1,5 @@
 //! `vedette ctl people import`: sends a file, or names a source, and shows what changes.
 
-use std::io::Write;
 use std::path::PathBuf;
 
 use http_api::json::{ImportAbsentee, ImportLine, Imported, ImportedRow, Refusal};
@@ -11,11 +10,12 @@ use provisioning::RowAction;
 
 use crate::client::{Client, MAX_ANSWER};
 use crate::failure::Failure;
+use crate::output::Output;
 use crate::table::Align::{Left, Right, Whole};
 use crate::table::{Table, printable};
 use crate::terminal::Progress;
 use crate::view::or_dash;
-use crate::{answer, calls, names, path_flag, warn};
+use crate::{calls, names, path_flag, warn};
 
 /// The entries of a list that are shown; `--json` has all.
 const MAX_LISTED: usize = 100;
@@ -96,7 +96,7 @@ enum Origin {
     Waiting,
 }
 
-pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
+pub async fn run(client: &Client, args: Args, out: &mut Output<'_>) -> Result<(), Failure> {
     let content = args.file.as_deref().map(calls::bytes).transpose()?.unwrap_or_default();
     if let Some(file) = args.file.filter(|_| content.is_empty()) {
         return Err(Failure::Usage(format!(
@@ -124,7 +124,7 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write
         keep: list(args.keep),
         ..args.answers.query()
     };
-    show(&send(client, &query, content).await?, as_json, out)
+    show(&send(client, &query, content).await?, out)
 }
 
 /// Imports the extensions of a domain's PBX.
@@ -138,12 +138,7 @@ pub async fn from_pbx(client: &Client, domain: &str) -> Result<Imported, Failure
 }
 
 /// Lists the stored questions, or answers some.
-pub async fn questions(
-    client: &Client,
-    mut answers: Answers,
-    as_json: bool,
-    out: &mut dyn Write,
-) -> Result<(), Failure> {
+pub async fn questions(client: &Client, mut answers: Answers, out: &mut Output<'_>) -> Result<(), Failure> {
     let preview = answers == Answers::default();
     for rows in [&mut answers.same, &mut answers.different, &mut answers.replace, &mut answers.skip] {
         for row in std::mem::take(rows).iter().flat_map(|list| list.split(',')) {
@@ -152,7 +147,7 @@ pub async fn questions(
     }
     let query = ImportQuery { source: Some(ImportOrigin::Waiting), preview, ..answers.query() };
     let imported = send(client, &query, Vec::new()).await?;
-    if preview { answer(out, as_json, &imported, open_questions) } else { show(&imported, as_json, out) }
+    if preview { out.answer(&imported, open_questions) } else { show(&imported, out) }
 }
 
 impl Answers {
@@ -194,14 +189,14 @@ fn open_questions(imported: &Imported) -> String {
     if text.is_empty() { "No question is open.".to_owned() } else { text }
 }
 
-fn show(imported: &Imported, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
+fn show(imported: &Imported, out: &mut Output<'_>) -> Result<(), Failure> {
     // The view lists the questions.
     imported
         .warnings
         .iter()
-        .filter(|warning| as_json || !imported.repeated_questions.contains(warning))
+        .filter(|warning| out.as_json || !imported.repeated_questions.contains(warning))
         .for_each(|warning| warn(warning));
-    answer(out, as_json, imported, view)?;
+    out.answer(imported, view)?;
     match imported.refused {
         0 => Ok(()),
         refused => Err(Failure::NotDone(format!(
