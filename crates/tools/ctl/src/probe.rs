@@ -15,7 +15,7 @@ use std::{fmt, io};
 use bytes::Bytes;
 use serde::Serialize;
 use sip::control::Unvouched;
-use sip::digest::{self, Algorithm, Credentials};
+use sip::digest::{Challenge, ClientAccount};
 use sip::transaction::{RETRANSMISSIONS, T1};
 use sip::{Frame, Message, MessageLimits, Name, RequestWriter, ResponseWriter, StreamFramer, Uri};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -291,50 +291,13 @@ impl<'a> Account<'a> {
 
     /// Answers the first challenge with a supported algorithm.
     fn authorization(&self, challenged: &Message, method: &str, uri: &str) -> Result<String, String> {
-        let challenges =
-            challenged.headers(Name::WwwAuthenticate).filter_map(|line| std::str::from_utf8(line).ok());
-        let mut known = challenges.filter_map(|challenge| {
-            let algorithm = parameter(challenge, "algorithm").unwrap_or("MD5");
-            Some((challenge, Algorithm::parse(algorithm)?))
-        });
-        let (challenge, algorithm) = known
-            .next()
+        let challenge = Challenge::of(challenged)
             .ok_or("no challenge has a supported digest algorithm (MD5, SHA-256, SHA-512-256)")?;
-        let part = |name| parameter(challenge, name).unwrap_or_default();
-        let (realm, nonce) = (part("realm"), part("nonce"));
-        let (nc, cnonce) = ("00000001", format!("{:016x}", rand::random::<u64>()));
-        // Kamailio's default challenge has no `qop`.
-        let qop = parameter(challenge, "qop").map(|_| "auth");
-        let credentials = Credentials {
-            username: self.user.into(),
-            realm: realm.into(),
-            nonce: nonce.into(),
-            uri: uri.into(),
-            response: "".into(),
-            algorithm,
-            qop,
-            nc: qop.and(Some(nc)),
-            cnonce: qop.and(Some(&cnonce)),
-        };
-        let ha1 = digest::ha1(algorithm, self.user, realm, self.password);
-        let response = digest::response(&credentials, method, &ha1, b"").unwrap_or_default();
-        let qop = qop.map(|qop| format!(", qop={qop}, nc={nc}, cnonce=\"{cnonce}\"")).unwrap_or_default();
-        let opaque =
-            parameter(challenge, "opaque").map(|it| format!(", opaque=\"{it}\"")).unwrap_or_default();
-        Ok(format!(
-            "Digest username=\"{}\", realm=\"{realm}\", nonce=\"{nonce}\", uri=\"{uri}\", response=\"{response}\", \
-             algorithm={}{qop}{opaque}",
-            self.user,
-            algorithm.as_str()
-        ))
+        let account = ClientAccount { username: self.user.to_owned(), password: self.password.to_owned() };
+        let cnonce = format!("{:016x}", rand::random::<u64>());
+        let (_, credentials) = challenge.answer(&account, method, uri, &cnonce);
+        Ok(credentials)
     }
-}
-
-/// Returns a parameter of a challenge without quotes; the first value of a list.
-fn parameter<'a>(challenge: &'a str, name: &str) -> Option<&'a str> {
-    let (_, parameters) = challenge.split_once(' ')?;
-    let value = parameters.split(',').find_map(|pair| pair.trim().strip_prefix(name)?.strip_prefix('='))?;
-    Some(value.trim_matches('"'))
 }
 
 struct Phone {
@@ -520,6 +483,8 @@ fn own_address(server: SocketAddr) -> io::Result<std::net::IpAddr> {
 
 #[cfg(test)]
 mod tests {
+    use sip::digest::{self, Algorithm};
+
     use super::*;
 
     /// Starts a server that answers with `contact`, and notifies from another port if `notifies_from_elsewhere`.
