@@ -52,11 +52,7 @@ pub struct Document {
     #[serde(deserialize_with = "json::object", skip_serializing_if = "json::is_default")]
     pub do_not_disturb: DoNotDisturb,
     /// Callers whose calls are never forwarded.
-    #[serde(
-        deserialize_with = "json::lines",
-        serialize_with = "json::write_lines",
-        skip_serializing_if = "Vec::is_empty"
-    )]
+    #[serde(with = "json::lines", skip_serializing_if = "Vec::is_empty")]
     #[schema(value_type = Vec<String>, default = json!([]))]
     pub ring_through: Vec<Callers>,
     /// By the name of a status; `default` is for the other statuses.
@@ -80,27 +76,15 @@ pub struct DoNotDisturb {
     #[serde(skip_serializing_if = "json::is_default")]
     pub in_every_status: bool,
     /// Such as `Mon-Fri 8:00-18:00`; without hours at any time.
-    #[serde(
-        deserialize_with = "json::lines",
-        serialize_with = "json::write_lines",
-        skip_serializing_if = "Vec::is_empty"
-    )]
+    #[serde(with = "json::lines", skip_serializing_if = "Vec::is_empty")]
     #[schema(value_type = Vec<String>, default = json!([]))]
     pub hours: Vec<Hours>,
     /// Hours and dates that are left out, such as `2026-12-24`.
-    #[serde(
-        deserialize_with = "json::lines",
-        serialize_with = "json::write_lines",
-        skip_serializing_if = "Vec::is_empty"
-    )]
+    #[serde(with = "json::lines", skip_serializing_if = "Vec::is_empty")]
     #[schema(value_type = Vec<String>, default = json!([]))]
     pub except: Vec<Hours>,
     /// Callers who may disturb.
-    #[serde(
-        deserialize_with = "json::lines",
-        serialize_with = "json::write_lines",
-        skip_serializing_if = "Vec::is_empty"
-    )]
+    #[serde(with = "json::lines", skip_serializing_if = "Vec::is_empty")]
     #[schema(value_type = Vec<String>, default = json!([]))]
     pub ring_through: Vec<Callers>,
 }
@@ -135,21 +119,11 @@ pub struct Forward {
     #[schema(minimum = 1, maximum = 600)]
     pub after: Option<u32>,
     /// Such as `Mon-Fri 8:00-18:00`; without hours at any time.
-    #[serde(
-        default,
-        deserialize_with = "json::lines",
-        serialize_with = "json::write_lines",
-        skip_serializing_if = "Vec::is_empty"
-    )]
+    #[serde(default, with = "json::lines", skip_serializing_if = "Vec::is_empty")]
     #[schema(value_type = Vec<String>, default = json!([]))]
     pub hours: Vec<Hours>,
     /// Hours and dates that are left out, such as `2026-12-24`.
-    #[serde(
-        default,
-        deserialize_with = "json::lines",
-        serialize_with = "json::write_lines",
-        skip_serializing_if = "Vec::is_empty"
-    )]
+    #[serde(default, with = "json::lines", skip_serializing_if = "Vec::is_empty")]
     #[schema(value_type = Vec<String>, default = json!([]))]
     pub except: Vec<Hours>,
 }

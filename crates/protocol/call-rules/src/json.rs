@@ -62,15 +62,22 @@ pub fn object<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
     deserializer.deserialize_any(ObjectVisitor(PhantomData))
 }
 
-/// Deserializes texts, each with one value in a line. `null` is an empty list.
-pub fn lines<'de, D: Deserializer<'de>, T: Line>(deserializer: D) -> Result<Vec<T>, D::Error> {
-    let texts: Vec<Text> = one_or_more(deserializer)?;
-    let lines = texts.iter().flat_map(|text| text.0.lines()).filter(|line| !line.trim().is_empty());
-    lines.map(|line| T::restored(line).map_err(D::Error::custom)).collect()
-}
+/// A list of values as texts.
+pub mod lines {
+    use serde::de::{Deserializer, Error};
 
-pub fn write_lines<S: serde::Serializer>(lines: &[impl Line], serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.collect_seq(lines.iter().map(ToString::to_string))
+    use super::{Line, Text, one_or_more};
+
+    /// Deserializes texts, each with one value in a line. `null` is an empty list.
+    pub fn deserialize<'de, D: Deserializer<'de>, T: Line>(deserializer: D) -> Result<Vec<T>, D::Error> {
+        let texts: Vec<Text> = one_or_more(deserializer)?;
+        let lines = texts.iter().flat_map(|text| text.0.lines()).filter(|line| !line.trim().is_empty());
+        lines.map(|line| T::restored(line).map_err(D::Error::custom)).collect()
+    }
+
+    pub fn serialize<S: serde::Serializer>(lines: &[impl Line], serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(lines.iter().map(ToString::to_string))
+    }
 }
 
 /// Deserializes a list, or its only element. `null` is an empty list.
