@@ -10,6 +10,13 @@ use utoipa::{IntoParams, ToSchema};
 
 use crate::names::{FILE, JSON};
 
+/// The variables that mean the same in every path, with their descriptions.
+const COMMON_SEGMENTS: [(&str, &str); 3] = [
+    ("uri", "An address such as `sip:alice@vedette.test`, or `alice@vedette.test` for short."),
+    ("address", "An address of the person. The domain may be left out if the token covers only one."),
+    ("domain", "A served domain, such as `vedette.test`."),
+];
+
 pub struct RouteDescription {
     pub method: HttpMethod,
     /// With variables, such as `/v1/people/{address}`.
@@ -63,11 +70,10 @@ impl RouteDescription {
             schemas: BTreeMap::new(),
             reply: None,
         };
-        if path.contains("{uri}") {
-            route.segment(
-                "uri",
-                "An address such as `sip:alice@vedette.test`, or `alice@vedette.test` for short.",
-            );
+        for (name, about) in COMMON_SEGMENTS {
+            if path.contains(&format!("{{{name}}}")) {
+                route.segment(name, about);
+            }
         }
         route
     }

@@ -3,7 +3,6 @@
 use proto::{Operation, op};
 use serde_json::json;
 
-use super::ADDRESS;
 use crate::description::RoutePace;
 use crate::json::{
     Audit, MadeInvitations, NewInvitations, NewToken, PersonInvited, PersonSessions, StoredToken,
@@ -43,7 +42,6 @@ routes! {
     /// The link works once, within 7 days. Vedette sends no mail.
     INVITE: Post "/v1/people/{address}/invitation", reply PersonInvited {
         performs(op::AddPass::INFO);
-        segment("address", ADDRESS);
         returns(200, "The link, which no other answer has.");
     }
 
@@ -62,21 +60,18 @@ routes! {
     /// For administrators, and for that person.
     SESSIONS: Get "/v1/people/{address}/sessions", reply PersonSessions {
         performs(op::FindPasses::INFO);
-        segment("address", ADDRESS);
         returns(200, "The sessions.");
     }
 
     /// End all sessions of a person
     END_SESSIONS: Delete "/v1/people/{address}/sessions", reply PersonSessions {
         performs(op::RemovePass::INFO);
-        segment("address", ADDRESS);
         returns(200, "The ended sessions.");
     }
 
     /// End a session
     END_SESSION: Delete "/v1/people/{address}/sessions/{id}", reply PersonSessions {
         performs(op::RemovePass::INFO);
-        segment("address", ADDRESS);
         segment("id", "The id of the session.");
         returns(200, "The ended session.");
     }

@@ -68,8 +68,6 @@ pub use self::support::*;
 pub use self::tenants::*;
 use crate::description::RouteDescription;
 
-const ADDRESS: &str = "An address of the person. The domain may be left out if the token covers only one.";
-
 pub fn all() -> impl Iterator<Item = RouteDescription> {
     let topics = [
         presence::descriptions(),

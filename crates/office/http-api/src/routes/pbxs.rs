@@ -5,7 +5,6 @@ use serde_json::json;
 
 use crate::json::{Pbx, PbxCheck, Pbxs, PickUp, StartCall};
 
-const DOMAIN: &str = "A served domain, such as `vedette.test`.";
 const RINGS: &str = "The PBX lets the user's phone ring.";
 
 routes! {
@@ -20,7 +19,6 @@ routes! {
     /// The PBX of a domain
     PBX: Get "/v1/pbxs/{domain}", reply Pbx {
         performs(op::ListPbxs::INFO);
-        segment("domain", DOMAIN);
         returns(200, "The PBX without its passwords.");
         tagged();
     }
@@ -32,7 +30,6 @@ routes! {
     /// the domain.
     SET_PBX: Put "/v1/pbxs/{domain}", body Pbx, reply Pbx {
         performs(op::SetPbx::INFO);
-        segment("domain", DOMAIN);
         example(json!({ "server": "pbx.example.com", "user": "199", "password": "..." }));
         returns(200, "The PBX without its passwords; its state is not known yet.");
         conditional();
@@ -42,7 +39,6 @@ routes! {
     /// Remove the PBX of a domain
     REMOVE_PBX: Delete "/v1/pbxs/{domain}" {
         performs(op::RemovePbx::INFO);
-        segment("domain", DOMAIN);
         returns(204, "The domain has no PBX.");
         conditional();
     }
@@ -53,7 +49,6 @@ routes! {
     /// nothing. After two refused log-ins in ten minutes, no further log-in is tried at that server.
     CHECK_PBX: Post "/v1/pbxs/{domain}/check", body Pbx, reply PbxCheck {
         performs(op::CheckPbx::INFO);
-        segment("domain", DOMAIN);
         example(json!({ "server": "pbx.example.com", "upstream": true }));
         returns(200, "What works, fails and is missing, and the lines to paste at the PBX.");
     }

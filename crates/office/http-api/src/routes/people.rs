@@ -3,7 +3,6 @@
 use proto::{Operation, op};
 use serde_json::json;
 
-use super::ADDRESS;
 use crate::description::RoutePace;
 use crate::json::{
     Erased, Imported, MergeWith, Merged, NamedAddress, NewExtension, People, Person, PersonExport, SetPerson,
@@ -48,7 +47,6 @@ routes! {
     /// For administrators, and for that person.
     PERSON: Get "/v1/people/{address}", reply Person {
         performs(op::GetPerson::INFO);
-        segment("address", ADDRESS);
         returns(200, "The person with the registered phones.");
         tagged();
     }
@@ -56,7 +54,6 @@ routes! {
     /// Change a person
     CHANGE_PERSON: Patch "/v1/people/{address}", body SetPerson, reply Person {
         performs(op::SetPerson::INFO);
-        segment("address", ADDRESS);
         example(json!({ "department": "Sales", "role": "reception" }));
         returns(200, "The person as stored.");
         conditional();
@@ -70,7 +67,6 @@ routes! {
     /// so send `If-Match`.
     RENUMBER_PERSON: Post "/v1/people/{address}/extension", body NewExtension, reply Person {
         performs(op::RenumberPerson::INFO);
-        segment("address", ADDRESS);
         example(json!({ "to": "205" }));
         returns(200, "The person at the new address.");
         conditional();
@@ -83,7 +79,6 @@ routes! {
     /// number. A merge cannot be undone, so ask for a preview first.
     MERGE_PEOPLE: Post "/v1/people/{address}/merge", body MergeWith, reply Merged {
         performs(op::MergePeople::INFO);
-        segment("address", ADDRESS);
         example(json!({ "with": "bob@vedette.test", "preview": true }));
         returns(200, "The one entry, and what is kept.");
         conditional();
@@ -95,7 +90,6 @@ routes! {
     /// undone. An alias is refused with 409, so that a repeated request cannot erase the next user of a number.
     ERASE_PERSON: Delete "/v1/people/{address}", reply Erased {
         performs(op::ErasePerson::INFO);
-        segment("address", ADDRESS);
         returns(200, "The person is erased.");
         returns(202, "The erasure goes on. It has ended when a GET no longer has the state `erasing`.");
         conditional();
@@ -106,7 +100,6 @@ routes! {
     /// For administrators, and for that person. It has no hashes and no secrets.
     EXPORT_PERSON: Get "/v1/people/{address}/export", reply PersonExport {
         performs(op::GetPerson::INFO);
-        segment("address", ADDRESS);
         pace(RoutePace::Stream);
         returns(200, "A stream of any length. After an error the connection is closed before its end.");
     }
