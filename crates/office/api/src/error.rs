@@ -95,6 +95,14 @@ impl ApiError {
         ApiError::new(StatusCode::FORBIDDEN, error, hint)
     }
 
+    pub fn not_found(error: impl Into<Reason>, hint: impl Into<Reason>) -> ApiError {
+        ApiError::new(StatusCode::NOT_FOUND, error, hint)
+    }
+
+    pub fn conflict(error: impl Into<Reason>, hint: impl Into<Reason>) -> ApiError {
+        ApiError::new(StatusCode::CONFLICT, error, hint)
+    }
+
     pub fn too_large(error: Reason, limit: usize) -> ApiError {
         ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, error, reasons::at_most_bytes(&limit))
     }
@@ -185,20 +193,20 @@ impl From<Status> for ApiError {
         }
         let mapped = match status.code() {
             Code::InvalidArgument => ApiError::bad_request(error, reasons::send_again()),
-            Code::NotFound => ApiError::new(StatusCode::NOT_FOUND, error, reasons::check_address()),
+            Code::NotFound => ApiError::not_found(error, reasons::check_address()),
             Code::PermissionDenied | Code::Unauthenticated => {
                 ApiError::forbidden(error, reasons::ask_administrator())
             }
             Code::FailedPrecondition if RefusalCause::Level.is_cause_of(&status) => {
                 let hint = reasons::upgrade();
-                ApiError::new(StatusCode::CONFLICT, error, hint).with_code(ErrorCode::UpgradeUnfinished)
+                ApiError::conflict(error, hint).with_code(ErrorCode::UpgradeUnfinished)
             }
             Code::FailedPrecondition if RefusalCause::Condition.is_cause_of(&status) => {
                 ApiError::new(StatusCode::PRECONDITION_FAILED, error, remedy.clone())
             }
             Code::FailedPrecondition | Code::AlreadyExists => {
                 let hint = reasons::remove_unneeded();
-                ApiError::new(StatusCode::CONFLICT, error, hint)
+                ApiError::conflict(error, hint)
             }
             Code::Unavailable => {
                 // The manager's advice is for its own gRPC clients.

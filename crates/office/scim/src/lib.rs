@@ -168,7 +168,7 @@ async fn one_schema(users: Users, id: PathId) -> ScimAnswer {
 
 async fn no_such_path() -> ScimError {
     let hint = "use /Users, and turn off the provisioning of groups";
-    ApiError::new(StatusCode::NOT_FOUND, "there is nothing at this path", hint).into()
+    ApiError::not_found("there is nothing at this path", hint).into()
 }
 
 async fn no_such_method() -> ScimError {
@@ -240,12 +240,7 @@ impl ScimType {
 
 impl ScimError {
     fn not_found(id: &str) -> ScimError {
-        ApiError::new(
-            StatusCode::NOT_FOUND,
-            format!("no resource has the id {id:?}"),
-            "take the id from the list",
-        )
-        .into()
+        ApiError::not_found(format!("no resource has the id {id:?}"), "take the id from the list").into()
     }
 }
 

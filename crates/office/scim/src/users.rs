@@ -221,7 +221,7 @@ impl Users {
         }
         let reason = format!("{}: {}", planned.address, planned.detail.trim_end_matches(['?', '.']));
         let hint = "an administrator answers on the page People, or with `vedette ctl people questions`; then send the request again";
-        Err(ApiError::new(StatusCode::CONFLICT, reason, hint).into())
+        Err(ApiError::conflict(reason, hint).into())
     }
 }
 

@@ -113,8 +113,8 @@ impl ClusterApi {
         self.managers.perform::<op::ChangeMember>(caller, request).await.map_err(|status| {
             let hint = "`vedette ctl member` and `GET /v1/members` show who is there";
             match status.code() {
-                Code::FailedPrecondition => ApiError::new(StatusCode::CONFLICT, status.message(), hint),
-                Code::NotFound => ApiError::new(StatusCode::NOT_FOUND, status.message(), hint),
+                Code::FailedPrecondition => ApiError::conflict(status.message(), hint),
+                Code::NotFound => ApiError::not_found(status.message(), hint),
                 _ => status.into(),
             }
         })
@@ -143,8 +143,8 @@ impl ClusterApi {
         let highest = nodes.filter_map(highest_at).max().unwrap_or(0);
         let request = v1::SplitGroupRequest { group: group.unwrap_or(0), child: highest + 1 };
         self.managers.perform::<op::SplitGroup>(caller, request).await.map_err(|status| match status.code() {
-            Code::FailedPrecondition => ApiError::new(StatusCode::CONFLICT, status.message(), HINT),
-            Code::NotFound => ApiError::new(StatusCode::NOT_FOUND, status.message(), HINT),
+            Code::FailedPrecondition => ApiError::conflict(status.message(), HINT),
+            Code::NotFound => ApiError::not_found(status.message(), HINT),
             Code::DeadlineExceeded => {
                 let error = "the split is not committed yet, and may still happen when a majority of the managers answers";
                 ApiError::new(StatusCode::GATEWAY_TIMEOUT, error, HINT)
@@ -186,7 +186,7 @@ impl ClusterApi {
             .filter_map(Result::err)
             .find(|status| status.code() == Code::FailedPrecondition);
         Err(match refusal {
-            Some(refusal) => ApiError::new(StatusCode::CONFLICT, refusal.message(), HINT),
+            Some(refusal) => ApiError::conflict(refusal.message(), HINT),
             None => {
                 let error =
                     "not all groups have taken the time: confirm it again when every group has a leader";
@@ -205,7 +205,7 @@ impl ClusterApi {
                 "the standby {name} lags behind the serving site: wait until it has caught up. If that site is lost, run \
                  `vedette ctl site promote`"
             );
-            return Err(ApiError::new(StatusCode::CONFLICT, error, SEE_SITES));
+            return Err(ApiError::conflict(error, SEE_SITES));
         }
         let begun = self.managers.perform::<op::SwitchSites>(caller, request).await;
         begun.map(drop).map_err(|status| with_remedy(status, SEE_SITES))
@@ -219,7 +219,7 @@ impl ClusterApi {
             promotable(managers.filter_map(|(address, status)| Some((address, status.ok()?))).collect());
         let (chosen, founder) = best_founder(&standbys).ok_or_else(|| {
             let error = "no standby answers: the cluster has none, they are not reachable, or they have been promoted already";
-            ApiError::new(StatusCode::CONFLICT, error, SEE_SITES)
+            ApiError::conflict(error, SEE_SITES)
         })?;
         let all = founder.members.iter().filter(|member| member.is_standby == founder.is_standby).count();
         if 2 * standbys.len() <= all {
@@ -228,7 +228,7 @@ impl ClusterApi {
                 standbys.len()
             );
             let hint = "start more of them; if they are lost, stop the rest and run `vedette restore` on one data folder";
-            return Err(ApiError::new(StatusCode::CONFLICT, error, hint));
+            return Err(ApiError::conflict(error, hint));
         }
         let ask = async |address: &str, begins| {
             self.ask_standby(address, v1::PromoteRequest { founder: founder.node, begins }).await
@@ -252,7 +252,7 @@ impl ClusterApi {
         if agreed.is_empty() {
             let error = "no standby that answers has agreed to a promotion";
             let hint = "start the standbys, and use an API server of their site; see \"An unfinished promotion\" in docs/sites.md";
-            return Err(ApiError::new(StatusCode::CONFLICT, error, hint));
+            return Err(ApiError::conflict(error, hint));
         }
         try_join_all(agreed.iter().map(|(address, _)| self.ask_standby(address, request))).await?;
         Ok(())
@@ -286,7 +286,7 @@ impl ClusterApi {
 /// Gives a failed precondition the remedy of this operation, because the general remedy is about stored entries.
 fn with_remedy(status: Status, remedy: impl Into<Reason>) -> ApiError {
     match status.code() {
-        Code::FailedPrecondition => ApiError::new(StatusCode::CONFLICT, status.message(), remedy),
+        Code::FailedPrecondition => ApiError::conflict(status.message(), remedy),
         _ => status.into(),
     }
 }

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use axum::body::Bytes;
-use axum::http::StatusCode;
 use document_kinds::DocumentKind;
 use placement::PresentityKey;
 use proto::{Operation, Precondition, op, v1};
@@ -134,11 +133,7 @@ impl DocumentApi {
         let is_user = matches!(caller.rights, Some(Rights::User(_) | Rights::Reception(_)));
         if is_user || self.gate.readers.resolve(RequestKind::Write, address).await?.is_account {
             let error = format!("{} is the address of a user, so it cannot be a list", address.uri());
-            return Err(ApiError::new(
-                StatusCode::CONFLICT,
-                error,
-                "give the list an address that no account has",
-            ));
+            return Err(ApiError::conflict(error, "give the list an address that no account has"));
         }
         Ok(())
     }

@@ -130,7 +130,7 @@ impl PeopleApi {
                 Ok(Some(number)) => self.gate.addresses.user_for(caller, &number),
                 _ => {
                     let error = reasons::no_single_person(&format_args!("{name:?}"));
-                    Err(ApiError::new(axum::http::StatusCode::NOT_FOUND, error, reasons::write_domain()))
+                    Err(ApiError::not_found(error, reasons::write_domain()))
                 }
             },
             None => self.gate.addresses.user_for(caller, name),

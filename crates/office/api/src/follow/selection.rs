@@ -527,5 +527,5 @@ pub fn key_of(entry: &ResourceEntry, list: &PresentityKey) -> Option<PresentityK
 }
 
 pub fn unreadable(error: impl std::fmt::Display) -> ApiError {
-    ApiError::new(StatusCode::CONFLICT, format!("the stored list cannot be read ({error})"), "store it again")
+    ApiError::conflict(format!("the stored list cannot be read ({error})"), "store it again")
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::HeaderMap;
 use catalogue::BadChange;
 use http_api::json::RefusalReason;
 use placement::PresentityKey;
@@ -53,8 +53,7 @@ impl ApiGate {
             || tenants().find(|tenant| tenant.domains.iter().any(|domain| domain.eq_ignore_ascii_case(name)));
         let Some(tenant) = tenants().find(|tenant| tenant.name == name).or_else(by_domain) else {
             let error = format!("this log-in has no tenant {name:?}");
-            return Err(ApiError::new(
-                StatusCode::NOT_FOUND,
+            return Err(ApiError::not_found(
                 error,
                 "`vedette ctl tenant` lists them; `vedette ctl tenant usage NAME` also knows removed tenants",
             ));

@@ -35,7 +35,7 @@ pub async fn calendar(
     let stored = service.documents.get(&caller, &user, DocumentKind::Calendar).await?;
     if stored.document.is_empty() {
         let error = format!("{} has no calendar", user.uri());
-        return Err(ApiError::new(StatusCode::NOT_FOUND, error, reasons::put_calendar(&"{uri}")));
+        return Err(ApiError::not_found(error, reasons::put_calendar(&"{uri}")));
     }
     let calendar = serde_json::from_slice(&stored.document).map_err(|error| {
         let error = format!("the stored calendar cannot be read: {error}");

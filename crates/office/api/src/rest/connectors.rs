@@ -22,7 +22,7 @@ pub async fn connector(
     let found = service.connectors.list(&caller).await?.into_iter().find(|connector| connector.name == name);
     found.map(|found| Tagged::at(found.revision.clone(), found.into())).ok_or_else(|| {
         let hint = reasons::list_connectors();
-        ApiError::new(StatusCode::NOT_FOUND, format!("there is no connector {name:?}"), hint)
+        ApiError::not_found(format!("there is no connector {name:?}"), hint)
     })
 }
 

@@ -99,7 +99,7 @@ async fn no_such_path(headers: HeaderMap) -> Response {
         let known = grpc::SERVICES.join(" and ");
         return Status::unimplemented(format!("this port has no such service; it has {known}")).into_http();
     }
-    ApiError::new(StatusCode::NOT_FOUND, "there is nothing at this path", "`GET /` lists the paths")
+    ApiError::not_found("there is nothing at this path", "`GET /` lists the paths")
         .with_code(ErrorCode::UnknownRoute)
         .into_response()
 }

@@ -19,13 +19,8 @@ pub async fn pbx(
     Segments(domain): Segments<String>,
 ) -> TaggedReply<json::Pbx> {
     let mut found = service.pbxs.list(&caller, &domain).await?;
-    let missing = || {
-        ApiError::new(
-            StatusCode::NOT_FOUND,
-            format!("{domain:?} has no PBX that this token opens"),
-            reasons::list_pbxs(),
-        )
-    };
+    let missing =
+        || ApiError::not_found(format!("{domain:?} has no PBX that this token opens"), reasons::list_pbxs());
     let pbx = found.pbxs.pop().ok_or_else(missing)?;
     Ok(Tagged::at(pbx.revision.clone(), json::Pbx::new(pbx, found.groups)))
 }

@@ -266,5 +266,5 @@ fn tagged(shown: v1::ShownPerson) -> Tagged<json::Person> {
 
 fn no_person(address: &PresentityKey) -> ApiError {
     let error = format!("the directory has no person with the address {address}");
-    ApiError::new(StatusCode::NOT_FOUND, error, reasons::find_people())
+    ApiError::not_found(error, reasons::find_people())
 }

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use axum::body::Body;
-use axum::http::{StatusCode, header};
+use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use document_kinds::DocumentKind;
 use futures_util::future::try_join_all;
@@ -53,11 +53,7 @@ pub async fn export_person(
         record(&details).map_or_else(|| address.clone(), |person| PresentityKey::restored(&person.address));
     if service.readers.resolve(RequestKind::Read, &main).await?.main != main {
         let error = reasons::other_account(&main.uri());
-        return Err(ApiError::new(
-            StatusCode::CONFLICT,
-            error,
-            "the state at that address is no longer this person's",
-        ));
+        return Err(ApiError::conflict(error, "the state at that address is no longer this person's"));
     }
     let credentials = |kind| {
         service.credentials.credentials(v1::FindPassesRequest {
@@ -79,11 +75,7 @@ pub async fn export_person(
     let has_left = record(&details).is_some_and(|person| person.is_missing);
     if has_left && PresentityKey::of(&state.presentity).is_some_and(|owner| owner != main) {
         let error = format!("{main} is an alias of another account by now, whose data the export would have");
-        return Err(ApiError::new(
-            axum::http::StatusCode::CONFLICT,
-            error,
-            "take the address from that account until the export is made",
-        ));
+        return Err(ApiError::conflict(error, "take the address from that account until the export is made"));
     }
     service.audit.note(caller, "person exported", main.as_str(), main.domain()).await?;
     let export = json::PersonExport {

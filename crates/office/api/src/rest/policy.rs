@@ -59,7 +59,7 @@ pub async fn list(
     let found = service.documents.get(&caller, &address, DocumentKind::List).await?;
     if found.document.is_empty() {
         let hint = "`PUT /v1/lists/{uri}` makes one";
-        return Err(ApiError::new(StatusCode::NOT_FOUND, format!("{} is no list", address.uri()), hint));
+        return Err(ApiError::not_found(format!("{} is no list", address.uri()), hint));
     }
     let list = written(&address, &found.document)?;
     // Older clients refuse a field that they do not know.

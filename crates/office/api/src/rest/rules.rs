@@ -89,7 +89,7 @@ pub async fn remove_rule(
         let rules: Vec<_> = present.rules().iter().filter(|rule| rule.id != id).cloned().collect();
         if rules.len() == present.rules().len() {
             let hint = "`GET /v1/rules/{uri}` lists them";
-            return Err(ApiError::new(StatusCode::NOT_FOUND, format!("there is no rule {id:?}"), hint));
+            return Err(ApiError::not_found(format!("there is no rule {id:?}"), hint));
         }
         present.with_rules(rules).map_err(refused)
     };

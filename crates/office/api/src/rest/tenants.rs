@@ -38,9 +38,7 @@ pub async fn tenant(
         let revision = shown.tenant.as_ref().filter(|tenant| tenant.name == name.trim())?.revision;
         Some(Tagged::at(revision.to_string(), shown.into()))
     });
-    found.ok_or_else(|| {
-        ApiError::new(StatusCode::NOT_FOUND, format!("there is no tenant {name:?}"), reasons::list_tenants())
-    })
+    found.ok_or_else(|| ApiError::not_found(format!("there is no tenant {name:?}"), reasons::list_tenants()))
 }
 
 pub async fn set_tenant(

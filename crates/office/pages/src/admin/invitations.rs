@@ -6,7 +6,6 @@ use api::features::invitations::{Invitees, MAX_INVITATIONS};
 use api::rest::credentials::invitations_table;
 use askama::Template;
 use axum::body::Bytes;
-use axum::http::StatusCode;
 use http_api::json::NewInvitations;
 
 use super::form::{Form, answer};
@@ -39,8 +38,7 @@ pub(super) async fn download(visit: Visit, body: Bytes) -> Answer {
         base_url: visit.visitor.base_url(),
     };
     let error = match visit.service().credentials.invite_all(&caller, &wanted).await {
-        Ok(made) if made.invitations.is_empty() => ApiError::new(
-            StatusCode::CONFLICT,
+        Ok(made) if made.invitations.is_empty() => ApiError::conflict(
             "all these people have a log-in or an open invitation",
             "to replace lost links, include those who are invited already",
         ),

@@ -276,7 +276,7 @@ fn is_full_name(entry: &str) -> bool {
 /// Returns the refusal of a new thing whose name is taken. The API would replace the other thing.
 fn taken(what: &str, name: &str) -> ApiError {
     let error = format!("there is a {what} {name:?} already");
-    ApiError::new(StatusCode::CONFLICT, error, format!("choose another name, or open that {what}"))
+    ApiError::conflict(error, format!("choose another name, or open that {what}"))
 }
 
 /// Returns the refusal of a form whose revision is outdated. The refusal of the API speaks of headers.
@@ -287,5 +287,5 @@ fn outdated() -> ApiError {
 
 fn missing(what: &str, name: &str) -> ApiError {
     let error = format!("there is no {what} {name:?}");
-    ApiError::new(StatusCode::NOT_FOUND, error, "it may have been removed")
+    ApiError::not_found(error, "it may have been removed")
 }

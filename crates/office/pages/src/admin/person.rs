@@ -5,7 +5,6 @@ use api::features::conditions::unchanged_since;
 use api::features::people::record;
 use api::rest::person_export::export_person;
 use askama::Template;
-use axum::http::StatusCode;
 use catalogue::PersonTextKind;
 use http_api::json;
 use placement::PresentityKey;
@@ -202,11 +201,7 @@ impl Editor for PersonEditor {
                 let (other, _) = preview_merge(visit, &address).await?;
                 if other.id != fields.get("other") {
                     let error = format!("{} has another holder than in the preview", other.address);
-                    return Err(ApiError::new(
-                        StatusCode::CONFLICT,
-                        error,
-                        "read the preview again; nothing was changed",
-                    ));
+                    return Err(ApiError::conflict(error, "read the preview again; nothing was changed"));
                 }
                 let merge = json::MergeWith { with: other.address, preview: false };
                 let merged = json::Merged::from(
@@ -287,11 +282,11 @@ async fn holder(visit: &Visit, fields: &Fields) -> Result<PresentityKey, ApiErro
     let person = record(&details).ok_or_else(|| missing("person", of))?;
     if u64::from_str_radix(fields.get("id"), 16) != Ok(person.id) {
         let error = format!("{of} has another holder than when the page was opened");
-        return Err(ApiError::new(StatusCode::CONFLICT, error, "open the person again; nothing was changed"));
+        return Err(ApiError::conflict(error, "open the person again; nothing was changed"));
     }
     if fields.all("revision").any(|shown| shown.parse() != Ok(person.revision)) {
         let error = format!("{of} has been changed since the page was opened");
-        return Err(ApiError::new(StatusCode::CONFLICT, error, "open the person again; nothing was changed"));
+        return Err(ApiError::conflict(error, "open the person again; nothing was changed"));
     }
     Ok(PresentityKey::restored(&person.address))
 }

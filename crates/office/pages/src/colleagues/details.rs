@@ -8,7 +8,7 @@ use api::clients::throttle::RequestKind;
 use api::error::ApiError;
 use askama::Template;
 use axum::body::Bytes;
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{HeaderMap, header};
 use axum::response::IntoResponse;
 use placement::PresentityKey;
 use presence::status::Status;
@@ -130,7 +130,7 @@ async fn one(pages: &Pages, caller: &Caller, who: &PresentityKey) -> Result<(Sub
     let service = &pages.service;
     let missing = || {
         let error = reasons::colleague_hidden(&who);
-        ApiError::new(StatusCode::NOT_FOUND, error, reasons::colleague_search())
+        ApiError::not_found(error, reasons::colleague_search())
     };
     let slots = entries_of(pages, caller, &format!("{PARKING}@{}", who.domain())).await;
     let mut subject = if slots.contains(who) { Subject::ParkingSlot } else { Subject::Address };
@@ -170,7 +170,7 @@ async fn meant(
     let called = fields.get("called");
     if !called.is_empty() && called != shown.title() {
         let error = reasons::colleague_changed(&who, &called, &shown.title());
-        return Err(ApiError::new(StatusCode::CONFLICT, error, reasons::colleague_repeat()));
+        return Err(ApiError::conflict(error, reasons::colleague_repeat()));
     }
     Ok(shown)
 }
@@ -199,11 +199,7 @@ pub async fn call(pages: Shared, visitor: Visitor, headers: HeaderMap, body: Byt
         let shown = meant(&pages, caller, &who, &fields).await?;
         // A status of higher precedence hides the ringing.
         if is_pickup && Status::parse(shown.status).is_some_and(|status| status > Status::Ringing) {
-            return Err(ApiError::new(
-                StatusCode::CONFLICT,
-                reasons::colleague_silent(),
-                reasons::colleague_call(),
-            ));
+            return Err(ApiError::conflict(reasons::colleague_silent(), reasons::colleague_call()));
         }
         pages.service.pbxs.start_call(caller, own, number(&shown), is_pickup).await?;
         Ok(if is_pickup { "pickup" } else { "call" })
