@@ -91,7 +91,13 @@ async fn serve_halves(
     let is_http2 = start == PREFACE;
     let io = TokioIo::new(tokio::io::join(Cursor::new(start).chain(read), WriteTimeout::new(write)));
     let busy = Arc::new(());
-    let service = service(router, peer, &busy);
+    let (router, in_use) = (TowerToHyperService::new(router), busy.clone());
+    // Adds the client's address to each request. `busy` is held until the response has been sent.
+    let service = service_fn(move |mut request: hyper::Request<Incoming>| {
+        request.extensions_mut().insert(peer);
+        let (answer, in_use) = (router.call(request), in_use.clone());
+        async move { Ok(answer.await?.map(|body| Busy { body, _in_use: in_use })) }
+    });
     let ended = if is_http2 {
         http2(io, service, &busy, &shutdown).await
     } else {
@@ -111,27 +117,6 @@ async fn beginning(read: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
         }
     }
     Ok(start)
-}
-
-type Answer = Result<hyper::Response<Busy>, Infallible>;
-
-/// Adds the client's address to each request. `busy` is held until the response has been sent.
-fn service(
-    router: Router,
-    peer: ClientAddress,
-    busy: &Arc<()>,
-) -> impl Service<
-    hyper::Request<Incoming>,
-    Response = hyper::Response<Busy>,
-    Error = Infallible,
-    Future: Future<Output = Answer> + Send + 'static,
-> + use<> {
-    let (service, busy) = (TowerToHyperService::new(router), busy.clone());
-    service_fn(move |mut request: hyper::Request<Incoming>| {
-        request.extensions_mut().insert(peer);
-        let (answer, busy) = (service.call(request), busy.clone());
-        async move { Ok(answer.await?.map(|body| Busy { body, _in_use: busy })) }
-    })
 }
 
 async fn http1<I, S>(
