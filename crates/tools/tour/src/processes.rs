@@ -16,10 +16,6 @@ use toml::Table;
 use crate::child::BILLING;
 use crate::settings::{self, ADDRESSES, Settings};
 
-pub const ADAPTER: &str = "auth-adapter";
-pub const DISPATCHER: &str = "dispatcher";
-pub const API: &str = "api";
-
 /// A drop kills all processes, and then removes the folder.
 pub struct Processes {
     pub settings: Settings,
@@ -57,23 +53,6 @@ impl Processes {
             BILLING,
             vec![BILLING.into(), listen.into(), "--trace".into(), "--accounts".into(), file.into()],
         )
-    }
-
-    pub fn add_adapter(&mut self) -> anyhow::Result<u32> {
-        self.add_role(ADAPTER, "auth", &self.settings.of_adapter())
-    }
-
-    pub fn add_manager(&mut self, number: usize) -> anyhow::Result<u32> {
-        let file = self.settings.of_manager(number, self.folder());
-        self.add_role(&settings::manager_name(number), "manager", &file)
-    }
-
-    pub fn add_dispatcher(&mut self) -> anyhow::Result<u32> {
-        self.add_role(DISPATCHER, "dispatcher", &self.settings.of_dispatcher())
-    }
-
-    pub fn add_api(&mut self) -> anyhow::Result<u32> {
-        self.add_role(API, "http", &self.settings.of_api())
     }
 
     /// Starts a known process with its files, and returns its process id.
@@ -132,7 +111,7 @@ impl Processes {
         Ok(String::from_utf8_lossy(&log).into_owned())
     }
 
-    fn add_role(&mut self, name: &str, role: &str, settings: &Table) -> anyhow::Result<u32> {
+    pub fn add_role(&mut self, name: &str, role: &str, settings: &Table) -> anyhow::Result<u32> {
         let file = self.write(name, settings)?;
         self.add(name, vec![role.into(), "--config".into(), file.into()])
     }

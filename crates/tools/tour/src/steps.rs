@@ -5,12 +5,12 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use http_api::json::{BackgroundWork, ClusterStatus, HealthStatus, PhonesServed};
 use tokio::time::Instant;
+use toml::Table;
 
 use crate::api::{Owners, leader, replicas};
 use crate::child::BILLING;
 use crate::phone::{Key, Lamp, Published, Publisher, Watcher};
-use crate::processes::{ADAPTER, API, DISPATCHER};
-use crate::settings::{FOUNDERS, MAX_MANAGERS, address, manager_name};
+use crate::settings::{FOUNDERS, MAX_MANAGERS, Settings, address, manager_name};
 use crate::stage::Stage;
 
 /// The user whom all others watch.
@@ -40,40 +40,24 @@ pub async fn run(stage: &mut Stage, build: &str) -> anyhow::Result<Phones> {
 async fn start(stage: &mut Stage, build: &str) -> anyhow::Result<()> {
     let began = Instant::now();
     stage.console.say(format!("A tour of Vedette {build}. It starts these processes:\n"))?;
+    let Settings { billing, adapter, sip, api, .. } = stage.processes.settings;
     let pid = stage.processes.add_billing(&[&[ALICE][..], &WATCHERS].concat())?;
-    announce(
-        stage,
-        BILLING,
-        pid,
-        &format!("gRPC {}  an example of a provider's system", stage.processes.settings.billing),
-    )?;
-    let pid = stage.processes.add_adapter()?;
-    announce(
-        stage,
-        ADAPTER,
-        pid,
-        &format!("gRPC {}  asks billing, and caches its answers", stage.processes.settings.adapter),
-    )?;
+    announce(stage, BILLING, pid, &format!("gRPC {billing}  an example of a provider's system"))?;
+    let job = format!("gRPC {adapter}  asks billing, and caches its answers");
+    add_role(stage, "auth-adapter", "auth", stage.processes.settings.of_adapter(), &job)?;
     for number in 1..=FOUNDERS {
         add_manager(stage, number)?;
     }
-    let pid = stage.processes.add_dispatcher()?;
-    announce(
-        stage,
-        DISPATCHER,
-        pid,
-        &format!("SIP  {}  spreads requests over the managers", stage.processes.settings.sip),
-    )?;
-    let pid = stage.processes.add_api()?;
-    announce(stage, API, pid, &format!("HTTP {}  for programs and browsers", stage.processes.settings.api))?;
+    let job = format!("SIP  {sip}  spreads requests over the managers");
+    add_role(stage, "dispatcher", "dispatcher", stage.processes.settings.of_dispatcher(), &job)?;
+    let job = format!("HTTP {api}  for programs and browsers");
+    add_role(stage, "api", "http", stage.processes.settings.of_api(), &job)?;
 
     stage.status_with("a healthy cluster", &|status| is_healthy(status, FOUNDERS)).await?;
-    let settings = &stage.processes.settings;
     stage.console.say(format!(
-        "\nThe cluster serves after {}. This page shows it live:\n\n   http://{}/operator/cluster#token={}",
+        "\nThe cluster serves after {}. This page shows it live:\n\n   http://{api}/operator/cluster#token={}",
         time(began.elapsed()),
-        settings.api,
-        settings.token
+        stage.processes.settings.token
     ))
 }
 
@@ -256,14 +240,15 @@ async fn block_and_lose_billing(stage: &mut Stage, phones: &mut Phones) -> anyho
 }
 
 fn add_manager(stage: &mut Stage, number: usize) -> anyhow::Result<()> {
-    let pid = stage.processes.add_manager(number)?;
-    let grpc = stage.processes.settings.grpc(number);
-    announce(
-        stage,
-        &manager_name(number),
-        pid,
-        &format!("gRPC {grpc}  replicates by Raft, and sends NOTIFYs"),
-    )
+    let settings = &stage.processes.settings;
+    let file = settings.of_manager(number, stage.processes.folder());
+    let job = format!("gRPC {}  replicates by Raft, and sends NOTIFYs", settings.grpc(number));
+    add_role(stage, &manager_name(number), "manager", file, &job)
+}
+
+fn add_role(stage: &mut Stage, name: &str, role: &str, settings: Table, job: &str) -> anyhow::Result<()> {
+    let pid = stage.processes.add_role(name, role, &settings)?;
+    announce(stage, name, pid, job)
 }
 
 /// Publishes the state that gives Alice's lamp this look, and waits until these phones show it.
