@@ -186,14 +186,8 @@ impl EventReader {
             // RFC 5545 section 3.3.10.
             let parts = property.value.split(';').filter(|part| !(event.is_all_day && selects_times(part)));
             let rule = match rules.len() < MAX_RULES {
-                true => Rule::parse_counting(
-                    &Vec::from_iter(parts).join(";"),
-                    event.start,
-                    to_local,
-                    counting,
-                    work,
-                )
-                .map_err(|reason| format!("in its {name} {reason}")),
+                true => Rule::parse(&Vec::from_iter(parts).join(";"), event.start, to_local, counting, work)
+                    .map_err(|reason| format!("in its {name} {reason}")),
                 false => Err(format!("the event has more than {MAX_RULES} of {name}")),
             };
             match rule {

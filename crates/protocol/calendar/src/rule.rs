@@ -46,6 +46,11 @@ pub struct Counting {
     pub includes_start: bool,
 }
 
+impl Counting {
+    /// Counts DTSTART and all later occurrences.
+    pub const ALL: Counting = Counting { until: DateTime::MAX, includes_start: true };
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Frequency {
     Yearly,
@@ -60,21 +65,6 @@ enum Frequency {
 impl Rule {
     /// `to_local`: converts an UNTIL in UTC to the time zone of `start`. Returns the reason if the rule is refused.
     pub fn parse(
-        text: &str,
-        start: DateTime,
-        to_local: impl Fn(DateTime) -> DateTime,
-        work: &mut Work,
-    ) -> Result<Rule, String> {
-        Rule::parse_counting(
-            text,
-            start,
-            to_local,
-            Counting { until: DateTime::MAX, includes_start: true },
-            work,
-        )
-    }
-
-    pub fn parse_counting(
         text: &str,
         start: DateTime,
         to_local: impl Fn(DateTime) -> DateTime,

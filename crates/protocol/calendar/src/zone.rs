@@ -9,7 +9,7 @@ use jiff::{Timestamp, ToSpan};
 
 use crate::component::Component;
 use crate::passed_over::{PassedOver, quote};
-use crate::rule::{Rule, Work};
+use crate::rule::{Counting, Rule, Work};
 use crate::value::{Length, Moment, parse_offset};
 use crate::windows_zones::iana_name;
 
@@ -206,7 +206,7 @@ impl Definition {
             let mut onsets = vec![start];
             for rule in part.all("RRULE") {
                 let to_local = |until: DateTime| until.saturating_add(before.seconds());
-                let rule = Rule::parse(&rule.value, start, to_local, &mut work).ok()?;
+                let rule = Rule::parse(&rule.value, start, to_local, Counting::ALL, &mut work).ok()?;
                 let from = from.min(rule.end().saturating_sub(2.years()));
                 onsets.extend(rule.occurrences(from, until, MAX_CHANGES, &mut work));
             }

@@ -12,7 +12,7 @@ fn time(text: &str) -> DateTime {
 
 /// `start` is a time in UTC.
 fn parse(text: &str, start: &str) -> Result<Rule, String> {
-    Rule::parse(text, time(start), |until| until, &mut ENDLESS.clone())
+    Rule::parse(text, time(start), |until| until, Counting::ALL, &mut ENDLESS.clone())
 }
 
 /// Returns the dates of the first occurrences, with the time where it is not that of `start`.
@@ -73,7 +73,8 @@ fn a_damaged_rule_is_refused_by_its_part() {
     ] {
         let mut work = 1_000_000;
 
-        let refusal = Rule::parse(rule, time("20260130T0900"), |until| until, &mut work).unwrap_err();
+        let refusal =
+            Rule::parse(rule, time("20260130T0900"), |until| until, Counting::ALL, &mut work).unwrap_err();
 
         assert!(refusal.contains(part), "{rule}: {refusal}");
     }
@@ -148,7 +149,7 @@ proptest! {
         );
         let start = time("20240101T0900").saturating_add(day.days());
 
-        let parsed = Rule::parse(&rule, start, |until| until, &mut ENDLESS.clone()).unwrap();
+        let parsed = Rule::parse(&rule, start, |until| until, Counting::ALL, &mut ENDLESS.clone()).unwrap();
         let found = parsed.occurrences(start, time("20281231T235959"), 40, &mut ENDLESS.clone());
 
         // No more than these, because the other would search until the year 10000.
