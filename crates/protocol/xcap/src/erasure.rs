@@ -5,9 +5,7 @@ use std::ops::Range;
 
 use crate::document::{Document, Element};
 use crate::target::decoded;
-
-pub(crate) const LISTS: &str = "urn:ietf:params:xml:ns:resource-lists";
-pub(crate) const POLICY: &str = "urn:ietf:params:xml:ns:common-policy";
+use crate::usage::{COMMON_POLICY, RESOURCE_LISTS};
 
 /// Returns a document without the entries, identities and exceptions whose URIs fulfil `is_removed`; `None` if it has none.
 pub fn without_users(stored: &[u8], is_removed: &dyn Fn(&str) -> bool) -> Option<Vec<u8>> {
@@ -32,8 +30,8 @@ pub(crate) fn edited(text: &str, mut edits: Vec<(Range<usize>, String)>) -> Opti
 
 fn collect(parent: Element<'_>, is_removed: &dyn Fn(&str) -> bool, edits: &mut Vec<(Range<usize>, String)>) {
     let names = |element: Element<'_>| match (element.namespace(), element.local_name()) {
-        (LISTS, "entry") => element.value("uri").is_some_and(is_removed),
-        (POLICY, "one" | "except") => element.value("id").is_some_and(is_removed),
+        (RESOURCE_LISTS, "entry") => element.value("uri").is_some_and(is_removed),
+        (COMMON_POLICY, "one" | "except") => element.value("id").is_some_and(is_removed),
         _ => false,
     };
     // The schema allows no empty identity, and without its identity a rule would apply to everybody.
@@ -43,7 +41,7 @@ fn collect(parent: Element<'_>, is_removed: &dyn Fn(&str) -> bool, edits: &mut V
             && condition.children().all(names)
     };
     for element in parent.children() {
-        let is_rule = (element.namespace(), element.local_name()) == (POLICY, "rule");
+        let is_rule = (element.namespace(), element.local_name()) == (COMMON_POLICY, "rule");
         if names(element) || is_rule && element.children().flat_map(Element::children).any(is_emptied) {
             edits.push((element.range(), String::new()));
             continue;
@@ -78,7 +76,7 @@ mod tests {
     fn the_id_of_a_rule_does_not_keep_the_name() {
         let identity = "<identity><one id='sip:anna@x'/><one id='sip:bob@x'/></identity>";
         let rules = format!(
-            "<ruleset xmlns='{POLICY}'><rule id='for_anna_at_x_and_bob_at_x'><conditions>{identity}</conditions></rule></ruleset>"
+            "<ruleset xmlns='{COMMON_POLICY}'><rule id='for_anna_at_x_and_bob_at_x'><conditions>{identity}</conditions></rule></ruleset>"
         );
 
         let kept = without_anna(&rules).unwrap();
@@ -93,7 +91,7 @@ mod tests {
     fn an_entry_goes_with_its_name_and_the_rest_stays() {
         let list = |entries: &str| {
             format!(
-                "<resource-lists xmlns='{LISTS}'><list>{entries}<entry uri='sip:bob@x'/></list></resource-lists><?xcap-name a?>"
+                "<resource-lists xmlns='{RESOURCE_LISTS}'><list>{entries}<entry uri='sip:bob@x'/></list></resource-lists><?xcap-name a?>"
             )
         };
 
@@ -109,7 +107,7 @@ mod tests {
         let rule = |identity: &str| {
             format!("<rule id='r'><conditions><identity>{identity}</identity></conditions></rule>")
         };
-        let rules = |rules: &str| format!("<ruleset xmlns='{POLICY}'>{rules}</ruleset>");
+        let rules = |rules: &str| format!("<ruleset xmlns='{COMMON_POLICY}'>{rules}</ruleset>");
         let (anna, bob) = ("<one id='sip:anna@x'/>", "<one id='sip:bob@x'/>");
 
         for (before, after) in [

@@ -6,12 +6,11 @@ use std::ops::Range;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
 use crate::document::{Document, Element};
-use crate::erasure::{LISTS, POLICY, edited, other_id};
+use crate::erasure::{edited, other_id};
 use crate::target::decoded;
 use crate::text::escape;
+use crate::usage::{COMMON_POLICY, PIDF, RESOURCE_LISTS, RLS_SERVICES};
 
-const SERVICES: &str = "urn:ietf:params:xml:ns:rls-services";
-const PIDF: &str = "urn:ietf:params:xml:ns:pidf";
 /// What Blink escapes in a whole URI.
 const WHOLE_URI: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'/');
 const PATH_SEGMENT: &AsciiSet = &WHOLE_URI.add(b'/').remove(b':').remove(b'@');
@@ -34,7 +33,7 @@ fn collect(parent: Element<'_>, new_address: NewAddress<'_>, edits: &mut Vec<(Ra
         let name = (element.namespace(), element.local_name());
         if let Some((range, value)) = new_value(element, new_address) {
             // A list has each URI once (RFC 4826 section 3.4.5).
-            if name == (LISTS, "entry") && !listed.insert(value.clone()) {
+            if name == (RESOURCE_LISTS, "entry") && !listed.insert(value.clone()) {
                 edits.push((element.range(), String::new()));
                 continue;
             }
@@ -42,7 +41,7 @@ fn collect(parent: Element<'_>, new_address: NewAddress<'_>, edits: &mut Vec<(Ra
         }
         let before = edits.len();
         collect(element, new_address, edits);
-        if name == (POLICY, "rule") && edits.len() > before {
+        if name == (COMMON_POLICY, "rule") && edits.len() > before {
             edits.extend(other_id(element));
         }
     }
@@ -55,13 +54,13 @@ fn new_value(element: Element<'_>, new_address: NewAddress<'_>) -> Option<(Range
         Some((element.value_range(name)?, value))
     };
     match (element.namespace(), element.local_name()) {
-        (LISTS, "entry") | (SERVICES, "service") => attribute("uri", new_uri),
-        (POLICY, "one" | "except") => attribute("id", new_uri),
+        (RESOURCE_LISTS, "entry") | (RLS_SERVICES, "service") => attribute("uri", new_uri),
+        (COMMON_POLICY, "one" | "except") => attribute("id", new_uri),
         (PIDF, "presence") => attribute("entity", new_uri),
-        (LISTS, "entry-ref") => attribute("ref", new_reference),
-        (LISTS, "external") => attribute("anchor", new_reference),
+        (RESOURCE_LISTS, "entry-ref") => attribute("ref", new_reference),
+        (RESOURCE_LISTS, "external") => attribute("anchor", new_reference),
         (_, "entry") => attribute("anc", new_reference),
-        (SERVICES, "resource-list") if element.children().next().is_none() => {
+        (RLS_SERVICES, "resource-list") if element.children().next().is_none() => {
             let value = in_same_encoding(&element.text(), |plain| new_reference(plain, new_address))?;
             let start = element.range().start;
             let source = element.source();
@@ -122,7 +121,7 @@ mod tests {
     #[test]
     fn a_service_refers_to_the_lists_at_the_new_address() {
         let services = format!(
-            "<rls-services xmlns='{SERVICES}'><service uri='sip:mine@x'>\
+            "<rls-services xmlns='{RLS_SERVICES}'><service uri='sip:mine@x'>\
              <resource-list>http://h/resource-lists/users/sip:101@x/index/~~/resource-lists/list</resource-list></service></rls-services>"
         );
 
@@ -132,7 +131,7 @@ mod tests {
     #[test]
     fn a_rule_leaves_its_id_to_the_next_user_of_the_address() {
         let rules = format!(
-            "<ruleset xmlns='{POLICY}'><rule id='for_101_at_x'><conditions><identity><one id='sip:101@x'/></identity></conditions></rule></ruleset>"
+            "<ruleset xmlns='{COMMON_POLICY}'><rule id='for_101_at_x'><conditions><identity><one id='sip:101@x'/></identity></conditions></rule></ruleset>"
         );
 
         let rules = renumbered(&rules).unwrap();
@@ -141,7 +140,7 @@ mod tests {
     }
 
     fn list(entries: &str) -> String {
-        format!("<resource-lists xmlns='{LISTS}'><list>{entries}</list></resource-lists>")
+        format!("<resource-lists xmlns='{RESOURCE_LISTS}'><list>{entries}</list></resource-lists>")
     }
 
     fn renumbered(document: &str) -> Option<String> {
