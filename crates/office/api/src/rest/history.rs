@@ -59,9 +59,9 @@ pub async fn history(
         "there are `format=json`, `csv` or `ndjson`, `since=` with a time or a position, `to=` and `limit=`";
     let HistoryQuery { format, since, to, limit } = parameters(query, hint)?;
     let has_range = since.is_some() || to.is_some();
-    let since = since.as_deref().map_or(Ok(Since::Ever), Since::parse)?;
+    let since = since.as_deref().map(start).transpose()?.unwrap_or_default();
     let to = end(to.as_deref())?;
-    check_range(since.request().from, to)?;
+    check_range(since.from, to)?;
     let (max, is_default) = (service.limits().history_changes, !has_range && limit.is_none());
     let limit = match limit.as_deref().map(notation::whole_number) {
         None if has_range => u32::MAX,
@@ -73,7 +73,8 @@ pub async fn history(
             return Err(ApiError::bad_request("`limit` is not a number of changes", hint));
         }
     };
-    let page = |to, limit| page(&service, &caller, &presentity, &since, to, limit);
+    let page =
+        |to, limit| page(&service, &caller, &presentity, v1::HistoryRequest { to, limit, ..since.clone() });
     let found = latest(page, to, limit, max.saturating_add(is_default.into())).await?;
     let is_cut = is_default && found.len() > LATEST as usize;
     let changes: Vec<Change> = found.into_iter().skip(is_cut.into()).map(Change::from).collect();
@@ -93,15 +94,9 @@ async fn page(
     service: &ApiService,
     caller: &Caller,
     presentity: &PresentityKey,
-    since: &Since,
-    to: u64,
-    limit: u32,
+    request: v1::HistoryRequest,
 ) -> Result<Vec<v1::Change>, ApiError> {
-    let found = service
-        .history
-        .changes(caller, presentity, v1::HistoryRequest { to, limit, ..since.request() })
-        .await?;
-    Ok(found.changes)
+    Ok(service.history.changes(caller, presentity, request).await?.changes)
 }
 
 /// Returns the latest `limit` changes before `to`, oldest first. `page` does the same for up to [`PAGE`] changes.
@@ -185,7 +180,8 @@ pub async fn earlier_changes(
 ) -> Result<(Vec<Change>, Option<v1::Change>), ApiError> {
     // The millisecond at which a page begins may have more changes.
     let to = before.as_ref().map_or(0, |first| first.at + 1);
-    let mut changes = page(service, caller, presentity, &Since::Ever, to, PAGE).await?;
+    let request = v1::HistoryRequest { to, limit: PAGE, ..v1::HistoryRequest::default() };
+    let mut changes = page(service, caller, presentity, request).await?;
     let is_last = changes.len() < PAGE as usize;
     if let Some(first) = before.map(|first| Position::parse(&first.position)) {
         changes.retain(|change| Position::parse(&change.position) < first);
@@ -270,31 +266,12 @@ pub fn lines(items: impl Iterator<Item = impl Serialize>) -> String {
     items.filter_map(|item| serde_json::to_string(&item).ok()).map(|line| line + "\n").collect()
 }
 
-/// The start of the range.
-#[derive(Debug, PartialEq)]
-enum Since {
-    Ever,
-    /// Milliseconds since 1970, inclusive.
-    Time(u64),
-    /// Exclusive: entries after this one.
-    Position(Position),
-}
-
-impl Since {
-    fn parse(text: &str) -> Result<Since, ApiError> {
-        match Position::parse(text) {
-            Some(position) => Ok(Since::Position(position)),
-            None => time("since", text, DayEdge::Begin).map(Since::Time),
-        }
-    }
-
-    fn request(&self) -> v1::HistoryRequest {
-        let request = v1::HistoryRequest::default();
-        match self {
-            Since::Ever => request,
-            Since::Time(from) => v1::HistoryRequest { from: *from, ..request },
-            Since::Position(after) => v1::HistoryRequest { after: after.to_string(), ..request },
-        }
+/// Parses the start of a range: a time, which is inclusive, or a position, which is exclusive.
+fn start(text: &str) -> Result<v1::HistoryRequest, ApiError> {
+    let all = v1::HistoryRequest::default();
+    match Position::parse(text) {
+        Some(after) => Ok(v1::HistoryRequest { after: after.to_string(), ..all }),
+        None => Ok(v1::HistoryRequest { from: time("since", text, DayEdge::Begin)?, ..all }),
     }
 }
 
@@ -304,11 +281,11 @@ mod tests {
 
     #[test]
     fn since_is_a_time_or_a_position() {
-        let position = Position::new(812, 3);
-        assert_eq!(Since::parse("812.3").ok(), Some(Since::Position(position)));
-        assert_eq!(Since::parse("1970-01-02T00:00:00.5Z").ok(), Some(Since::Time(86_400_500)));
+        let parsed = |text| start(text).ok().map(|request| (request.after, request.from));
+        assert_eq!(parsed("812.3"), Some(("812.3".to_owned(), 0)));
+        assert_eq!(parsed("1970-01-02T00:00:00.5Z"), Some((String::new(), 86_400_500)));
         for text in ["", "yesterday", "812", "1.2.3"] {
-            assert_eq!(Since::parse(text).ok(), None, "{text}");
+            assert_eq!(parsed(text), None, "{text}");
         }
     }
 
