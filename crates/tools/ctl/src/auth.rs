@@ -118,12 +118,12 @@ pub async fn run(args: Args, out: &mut Output<'_>) -> Result<(), Failure> {
         .await
         .map_err(Failure::Usage)?;
 
-    let mut report = Report::new(url, out.as_json);
+    let mut report = Report::new(url);
     for check in CHECKS {
         let outcome = check.run(&script, &mut server).await;
-        report.add(out.writer, check, outcome)?;
+        report.add(out, check, outcome)?;
     }
-    report.end(out.writer, &mut server)
+    report.end(out, &mut server)
 }
 
 fn load(path: &Path) -> Result<Script, Failure> {

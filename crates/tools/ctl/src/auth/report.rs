@@ -1,18 +1,17 @@
 //! The results of the checks: a line after each check, or one JSON document at the end.
 
-use std::io::{self, Write};
+use std::io;
 
 use serde::Serialize;
 
 use super::checks::{Check, Outcome, longest_name};
 use super::server::{Server, Times};
 use crate::failure::Failure;
+use crate::output::Output;
 use crate::table::printable;
 
 #[derive(Default, Serialize)]
 pub struct Report {
-    #[serde(skip)]
-    as_json: bool,
     server: String,
     passed: usize,
     failed: usize,
@@ -44,11 +43,11 @@ struct Latency {
 }
 
 impl Report {
-    pub fn new(server: &str, as_json: bool) -> Report {
-        Report { as_json, server: server.to_owned(), ..Report::default() }
+    pub fn new(server: &str) -> Report {
+        Report { server: server.to_owned(), ..Report::default() }
     }
 
-    pub fn add(&mut self, out: &mut dyn Write, check: &Check, outcome: Outcome) -> io::Result<()> {
+    pub fn add(&mut self, out: &mut Output<'_>, check: &Check, outcome: Outcome) -> io::Result<()> {
         let (count, outcome, came) = match outcome {
             Outcome::Passed(came) => (&mut self.passed, "pass", came),
             Outcome::Failed(came) => (&mut self.failed, "FAIL", came),
@@ -56,10 +55,10 @@ impl Report {
         };
         *count += 1;
         let line = Line { name: check.name, outcome, expected: check.expects, came: printable(&came) };
-        if !self.as_json {
+        if !out.as_json {
             let Line { name, expected, came, .. } = &line;
             writeln!(
-                out,
+                out.writer,
                 "{outcome}  {name:<width$}  expected: {expected}; came: {came}",
                 width = longest_name()
             )?;
@@ -68,17 +67,17 @@ impl Report {
         Ok(())
     }
 
-    pub fn end(mut self, out: &mut dyn Write, server: &mut Server) -> Result<(), Failure> {
+    pub fn end(mut self, out: &mut Output<'_>, server: &mut Server) -> Result<(), Failure> {
         self.latency_ms =
             Latencies { alone: Latency::of(&mut server.alone), together: Latency::of(&mut server.together) };
-        if self.as_json {
-            writeln!(out, "{}", serde_json::to_string_pretty(&self)?)?;
+        if out.as_json {
+            writeln!(out.writer, "{}", serde_json::to_string_pretty(&self)?)?;
         } else {
             let Report { passed, failed, skipped, latency_ms, .. } = &self;
-            writeln!(out)?;
-            writeln!(out, "answers one by one:  {}", latency_ms.alone.words())?;
-            writeln!(out, "answers all at once: {}", latency_ms.together.words())?;
-            writeln!(out, "{passed} passed, {failed} failed, {skipped} skipped")?;
+            writeln!(out.writer)?;
+            writeln!(out.writer, "answers one by one:  {}", latency_ms.alone.words())?;
+            writeln!(out.writer, "answers all at once: {}", latency_ms.together.words())?;
+            writeln!(out.writer, "{passed} passed, {failed} failed, {skipped} skipped")?;
         }
         match self.failed {
             0 => Ok(()),

@@ -50,8 +50,10 @@ pub struct Pending {
 /// An address-of-record as in the gRPC interface: `sip:user@host`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Address {
-    user: String,
-    host: String,
+    /// The digest username of a phone.
+    pub user: String,
+    /// The domain, which is the digest realm.
+    pub host: String,
 }
 
 /// An error in a script.
@@ -67,18 +69,6 @@ impl Script {
             let offset = error.span().map_or(0, |span| span.start);
             Bad { line: line(text, offset), reason: error.message().trim().replace('\n', ", ") }
         })
-    }
-}
-
-impl Address {
-    /// The digest username of a phone.
-    pub fn user(&self) -> &str {
-        &self.user
-    }
-
-    /// The domain, which is the digest realm.
-    pub fn host(&self) -> &str {
-        &self.host
     }
 }
 

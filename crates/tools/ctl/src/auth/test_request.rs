@@ -30,7 +30,7 @@ impl TestRequest {
             method: method.to_owned(),
             event: if method == "REGISTER" { "" } else { "presence" }.to_owned(),
             presentity: presentity.to_string(),
-            realm: account.host().to_owned(),
+            realm: account.host.clone(),
             // A documentation address (RFC 5737).
             source: "192.0.2.10:5060".to_owned(),
             watcher: if method == "SUBSCRIBE" { account.to_string() } else { String::new() },
@@ -50,8 +50,8 @@ impl TestRequest {
     /// Adds a digest with this password.
     pub fn with_password(self, account: &Address, password: &str, algorithm: Algorithm) -> TestRequest {
         let login = Login {
-            username: account.user().to_owned(),
-            realm: account.host().to_owned(),
+            username: account.user.clone(),
+            realm: account.host.clone(),
             password: password.to_owned(),
             algorithm,
             qop: Qop::Auth,

@@ -93,14 +93,14 @@ fn has_scripted_ha1s(script: &Script, request: &TestRequest, response: &Authoris
         [(&script.account.uri, &script.account.password), (&script.blocked.uri, &script.blocked.password)];
     let sent_as = &request.fields.account;
     let scripted = accounts.into_iter().find(|(uri, _)| {
-        let whole_address = format!("sip:{0}%40{1}@{1}", uri.user(), uri.host());
+        let whole_address = format!("sip:{0}%40{1}@{1}", uri.user, uri.host);
         [uri.to_string(), whole_address].contains(sent_as)
     });
     let Some((uri, password)) = scripted else { return false };
-    let username = request.login.as_ref().map_or(uri.user(), |login| &login.username);
+    let username = request.login.as_ref().map_or(&uri.user, |login| &login.username);
     Algorithm::ALL.into_iter().all(|algorithm| {
         let ha1 = ha1_by(response, algorithm);
-        ha1.is_empty() || ha1 == digest::ha1(algorithm, username, uri.host(), password)
+        ha1.is_empty() || ha1 == digest::ha1(algorithm, username, &uri.host, password)
     })
 }
 

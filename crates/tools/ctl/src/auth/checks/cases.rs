@@ -154,7 +154,7 @@ pub fn unknown_method(script: &Script) -> Vec<Case> {
 }
 
 pub fn strange_account(script: &Script) -> Vec<Case> {
-    let (user, host) = (script.account.uri.user(), script.account.uri.host());
+    let (user, host) = (script.account.uri.user.as_str(), script.account.uri.host.as_str());
     refused(
         [
             format!("sip:{user}\r\n@{host}"),
@@ -175,7 +175,7 @@ pub fn strange_account(script: &Script) -> Vec<Case> {
 }
 
 pub fn long_account(script: &Script) -> Vec<Case> {
-    let host = script.account.uri.host();
+    let host = script.account.uri.host.as_str();
     refused(
         [format!("sip:{}@{host}", "a".repeat(8_000)), format!("sip:{}@{host}", "%41".repeat(2_000))]
             .map(|account| with_account(script, account)),

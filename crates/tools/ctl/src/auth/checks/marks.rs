@@ -112,7 +112,7 @@ fn is_grant(request: &TestRequest, answer: &AuthoriseResponse) -> bool {
 
 /// Returns some listed accounts of a tenant. Without a tenant's name these are the accounts in the domain of `member`.
 fn sample(server: &Server, tenant: &str, member: &Address) -> Vec<ListedAccount> {
-    let domain = format!("@{}", member.host());
+    let domain = format!("@{}", member.host);
     let listed = server.whole_list.iter().flatten().flat_map(|piece| &piece.accounts);
     let members: Vec<_> = listed
         .filter(|account| {
