@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::http::StatusCode;
 use catalogue::Maker;
 use placement::PresentityKey;
 use proto::{Precondition, Right, op, v1};
@@ -293,11 +292,7 @@ impl PeopleApi {
         let is_covered = record(&details)
             .is_none_or(|person| catalogue::covers(&rights, catalogue::domain_of(&person.address)));
         if !is_covered {
-            return Err(ApiError::new(
-                StatusCode::FORBIDDEN,
-                reasons::not_opened(&address),
-                "ask the operator",
-            ));
+            return Err(ApiError::forbidden(reasons::not_opened(&address), "ask the operator"));
         }
         Ok(details)
     }

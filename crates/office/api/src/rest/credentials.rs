@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::body::Body;
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use http_api::json::{self, AuditedChange};
@@ -213,8 +213,7 @@ fn end_of(new: &json::NewToken, now: u64) -> Result<u64, ApiError> {
     };
     match ends {
         0..=LATEST_END => Ok(ends),
-        _ => Err(ApiError::new(
-            StatusCode::BAD_REQUEST,
+        _ => Err(ApiError::bad_request(
             "the end is after the year 9998",
             "leave it out for a token without an end",
         )),
