@@ -19,7 +19,7 @@ use placement::PresentityKey;
 use proto::v1;
 
 use super::frame::Frame;
-use super::view::{self, Subscription, status_label};
+use super::view::{self, status_label};
 use super::visitor::{Answer, Fields, Visitor, explained, rendered};
 use super::{Pages, Shared, wall};
 
@@ -38,7 +38,7 @@ struct SubscriptionsPage {
     domain: String,
     of: String,
     example: String,
-    subscriptions: Vec<Subscription>,
+    subscriptions: Vec<v1::Watcher>,
     programs: Vec<v1::Follower>,
     /// Without a chosen person: the managers with the number of subscriptions that each notifies.
     owners: Vec<(String, u64)>,

@@ -40,7 +40,7 @@ use super::approval::{self, Approval};
 use super::frame::Frame;
 use super::language::{Phrase, t};
 use super::tile::Shown;
-use super::view::{self, Moment, Subscription, short, span};
+use super::view::{self, Moment, short, span};
 use super::visitor::{Answer, Fields, Refusal, Visitor, explained, rendered, see_other, sentence};
 use super::wall::events_path;
 use super::{Pages, Shared, session};
@@ -101,7 +101,7 @@ struct PersonPage {
     watching: Vec<Watching>,
     blocked: Vec<(String, Phrase)>,
     /// For operators.
-    subscriptions: Vec<Subscription>,
+    subscriptions: Vec<v1::Watcher>,
     /// Programs that follow.
     programs: usize,
     devices: Vec<Device>,

@@ -52,27 +52,10 @@ pub fn stated(status: &str, basic: &str) -> Option<Status> {
     })
 }
 
-/// A row of a table of subscriptions.
-pub struct Subscription {
-    pub watcher: String,
-    pub event: String,
-    pub state: String,
-    /// The manager that notifies the watcher.
-    pub owner: String,
-    pub expires: String,
-}
-
 /// Returns subscriptions in the order of their watchers.
-pub fn subscriptions(watchers: &[v1::Watcher]) -> Vec<Subscription> {
-    let row = |watcher: &v1::Watcher| Subscription {
-        watcher: short(&watcher.watcher).to_owned(),
-        event: watcher.event.clone(),
-        state: watcher.state.clone(),
-        owner: watcher.owner_name.clone(),
-        expires: span(watcher.expires.into()),
-    };
-    let mut rows: Vec<_> = watchers.iter().map(row).collect();
-    rows.sort_by(|one, other| (&one.watcher, &one.event).cmp(&(&other.watcher, &other.event)));
+pub fn subscriptions(watchers: &[v1::Watcher]) -> Vec<v1::Watcher> {
+    let mut rows = watchers.to_vec();
+    rows.sort_by(|one, other| (short(&one.watcher), &one.event).cmp(&(short(&other.watcher), &other.event)));
     rows
 }
 
