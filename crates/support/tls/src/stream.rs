@@ -13,6 +13,7 @@ use rustls::pki_types::CertificateDer;
 use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::sync::oneshot;
 use tokio_rustls::TlsStream;
 use tokio_util::either::Either;
 use tonic::transport::server::Connected;
@@ -25,6 +26,8 @@ pub struct Stream {
     writing: WriteHalf,
     /// The peer's own certificate.
     certificate: Option<CertificateDer<'static>>,
+    /// See [`Stream::ending_with`]. Each read polls it, and a cancellation token would take a lock for that.
+    end: Option<oneshot::Receiver<()>>,
 }
 
 pub struct ReadHalf {
@@ -49,7 +52,7 @@ impl Stream {
         let peer = peer(&socket);
         let (reading, writing) = socket.into_split();
         let reading = ReadHalf { wire: Either::Left(reading), peer, is_unchecked: true, dialled: None };
-        Stream { reading, writing: Either::Left(writing), certificate: None }
+        Stream { reading, writing: Either::Left(writing), certificate: None, end: None }
     }
 
     pub fn tls(stream: TlsStream<TcpStream>) -> Stream {
@@ -58,19 +61,24 @@ impl Stream {
         let certificate = session.peer_certificates().and_then(|shown| shown.first()).cloned();
         let (reading, writing) = tokio::io::split(Either::Left(Box::new(stream)));
         let reading = ReadHalf { wire: Either::Right(reading), peer, is_unchecked: false, dialled: None };
-        Stream { reading, writing: Either::Right(writing), certificate }
+        Stream { reading, writing: Either::Right(writing), certificate, end: None }
     }
 
     pub(crate) fn pipe(end: DuplexStream) -> Stream {
         let (reading, writing) = tokio::io::split(Either::Right(end));
         let reading =
             ReadHalf { wire: Either::Right(reading), peer: None, is_unchecked: false, dialled: None };
-        Stream { reading, writing: Either::Right(writing), certificate: None }
+        Stream { reading, writing: Either::Right(writing), certificate: None, end: None }
     }
 
     pub(crate) fn dialled(mut self, dialled: OutboundConnection) -> Stream {
         self.reading.dialled = Some(dialled);
         self
+    }
+
+    /// Makes the connection read the end of the stream once the sender of `end` is dropped. The halves of a split connection ignore `end`.
+    pub fn ending_with(self, end: oneshot::Receiver<()>) -> Stream {
+        Stream { end: Some(end), ..self }
     }
 
     /// Splits the connection. It is closed when both halves are dropped.
@@ -127,6 +135,12 @@ impl AsyncRead for Stream {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        // A receiver that has completed would panic at the next poll.
+        if let Some(end) = &mut self.end
+            && (end.is_terminated() || Pin::new(end).poll(cx).is_ready())
+        {
+            return Poll::Ready(Ok(()));
+        }
         Pin::new(&mut self.reading).poll_read(cx, buffer)
     }
 }
