@@ -18,7 +18,7 @@ const REMEMBERED: usize = 256;
 const UNPROVEN_IN_A_ROW: u64 = 256;
 
 /// Call `check` for every received message.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct MessageFilter {
     cluster: ClusterId,
     me: NodeId,
@@ -67,13 +67,7 @@ impl Rejection {
 
 impl MessageFilter {
     pub fn new(cluster: ClusterId, me: NodeId) -> MessageFilter {
-        MessageFilter {
-            cluster,
-            me,
-            starts: BTreeMap::new(),
-            reported: BTreeSet::new(),
-            unproven: BTreeMap::new(),
-        }
+        MessageFilter { cluster, me, ..MessageFilter::default() }
     }
 
     /// `proven`: the sender according to its proof.

@@ -17,7 +17,7 @@ const MIN_LIMIT: f64 = 2.0;
 const MIN_ROUND: usize = 8;
 
 /// The number of calls in flight, and its limit.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct InFlight {
     max: usize,
     deadline: Duration,
@@ -65,17 +65,7 @@ pub enum CallOutcome {
 
 impl InFlight {
     pub fn new(max: usize, deadline: Duration) -> InFlight {
-        InFlight {
-            max,
-            deadline,
-            limit: FIRST_LIMIT,
-            count: 0,
-            last_call: 0,
-            last_answered_call: 0,
-            round: Round::default(),
-            own_latency: None,
-            falling_from: None,
-        }
+        InFlight { max, deadline, limit: FIRST_LIMIT, ..InFlight::default() }
     }
 
     pub fn set_rules(&mut self, max: usize, deadline: Duration) {

@@ -72,6 +72,13 @@ pub struct Split {
     pub slots: Vec<Slot>,
 }
 
+impl Default for SlotTable {
+    /// Assigns all slots to group 1.
+    fn default() -> SlotTable {
+        SlotTable::round_robin(1)
+    }
+}
+
 impl SlotTable {
     /// Assigns the slots to the groups 1 to `groups` in turn; 0 is the system group. `groups` is clamped to 1..=1024.
     pub fn round_robin(groups: u32) -> SlotTable {

@@ -32,7 +32,7 @@ use crate::{ClusterId, GroupId, NodeId, Slot, SlotTable, Split};
 
 /// The replicated state. It begins as [`Topology::default`], and every member calls [`Topology::apply`] for each log entry,
 /// in the order of the log. The fields are read-only for all other code.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Topology {
     pub cluster: ClusterId,
     /// The cluster was restored under another secret, and is not released yet; see [`Topology::hold`]. Always false below level 4.
@@ -247,35 +247,11 @@ impl Member {
     }
 }
 
-impl Default for Topology {
-    /// The state before the first log entry.
-    fn default() -> Topology {
-        Topology::initial(ClusterId(0), SlotTable::round_robin(1), BTreeMap::new())
-    }
-}
-
 impl Topology {
     /// Returns the topology that the first members agree on before the bootstrap is in the log.
     pub fn initial(cluster: ClusterId, slots: SlotTable, members: BTreeMap<NodeId, Member>) -> Topology {
         let level = lowest_level(&members);
-        Topology {
-            cluster,
-            is_held: false,
-            version: 0,
-            members_version: 0,
-            level,
-            slots,
-            members,
-            gone: BTreeMap::new(),
-            withdrawn: BTreeMap::new(),
-            barred: BTreeMap::new(),
-            standby: BTreeSet::new(),
-            is_switching_sites: false,
-            splitting: None,
-            parents: BTreeMap::new(),
-            copies: 0,
-            replicas: BTreeMap::new(),
-        }
+        Topology { cluster, level, slots, members, ..Topology::default() }
     }
 
     /// Returns whether the bootstrap is in the log.

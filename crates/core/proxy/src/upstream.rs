@@ -91,7 +91,7 @@ impl Upstream {
     fn new(settings: &ProxySettings, server_id: String, probe_key: u64) -> Upstream {
         Upstream {
             failover: Failover::new(&settings.limits, settings.timings),
-            health: UpstreamHealth::new(settings.timings, Instant(0)),
+            health: UpstreamHealth::new(settings.timings),
             failures: RecentFailures::default(),
             overdue: OverdueSearch::default(),
             has_tls: false,

@@ -17,7 +17,7 @@ const LISTS_TIMEOUT: Duration = Duration::from_secs(5);
 /// The most requests of one poll, and the most calls, so that the log of the group is not delayed.
 const MAX_BATCH: usize = 64;
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct LocalAgent {
     pub state: AgentState,
     pub requests: VecDeque<RoutedRequest>,
@@ -54,16 +54,7 @@ impl AgentStatus {
 
 impl LocalAgent {
     pub fn new(group: GroupId, state: AgentState) -> LocalAgent {
-        LocalAgent {
-            state,
-            requests: VecDeque::new(),
-            calls: VecDeque::new(),
-            group,
-            answers: Vec::new(),
-            backlogs: BTreeMap::new(),
-            must_begin_again: false,
-            ready_at: None,
-        }
+        LocalAgent { state, group, ..LocalAgent::default() }
     }
 
     pub fn set_status(&mut self, status: AgentStatus, now: Instant) {

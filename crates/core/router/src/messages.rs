@@ -7,7 +7,7 @@ use proto::v1::RecordPart;
 use sip::Message;
 
 /// Identifies a stream at one of its two routers, and is never sent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct StreamId(pub u32);
 
 #[derive(Clone, Debug)]

@@ -18,7 +18,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// Marks the link of a request from a stream. The other bits are the stream, and the other manager's number for its dispatcher.
 const ROUTED: u64 = 1 << 63;
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct ReplicaStream {
     pub group: GroupId,
     pub backlog: Backlog,
@@ -32,16 +32,7 @@ pub(crate) struct ReplicaStream {
 
 impl ReplicaStream {
     pub fn new(id: StreamId, group: GroupId, now: Instant) -> ReplicaStream {
-        ReplicaStream {
-            group,
-            backlog: Backlog::default(),
-            id,
-            is_accepted: false,
-            unsent: Vec::new(),
-            heartbeat_at: now,
-            without_lease: Duration::ZERO,
-            unread_for: Duration::ZERO,
-        }
+        ReplicaStream { group, id, heartbeat_at: now, ..ReplicaStream::default() }
     }
 
     pub fn is_accepted(&self) -> bool {

@@ -18,6 +18,7 @@ use sip::{Instant, Method};
 
 use crate::settings::ProxyTimings;
 
+#[derive(Default)]
 pub struct UpstreamHealth {
     timings: ProxyTimings,
     received_at: Instant,
@@ -55,8 +56,9 @@ pub enum UpstreamMessage {
 }
 
 /// How an upstream can be probed without being taken for an attacker.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum ProbeManner {
+    #[default]
     Options,
     /// The upstream has refused the sender of a probe. Until `pause_ends_at` it gets OPTIONS only while a request or OPTIONS wait.
     Challenged {
@@ -73,24 +75,8 @@ const PAUSE_AFTER_CHALLENGE: Duration = Duration::from_secs(155);
 const SEVERAL: u32 = 3;
 
 impl UpstreamHealth {
-    pub fn new(timings: ProxyTimings, now: Instant) -> UpstreamHealth {
-        UpstreamHealth {
-            timings,
-            received_at: now,
-            was_there: false,
-            asked_at: None,
-            requests: 0,
-            probes: 0,
-            probed_at: now,
-            has_probed: false,
-            manner: ProbeManner::Options,
-            answers_probes: None,
-            closed: 0,
-            checked_at: now,
-            was_open: false,
-            took: Duration::ZERO,
-            silent_since: None,
-        }
+    pub fn new(timings: ProxyTimings) -> UpstreamHealth {
+        UpstreamHealth { timings, ..UpstreamHealth::default() }
     }
 
     /// Returns since when the upstream has been silent, if it is.
@@ -261,7 +247,7 @@ mod tests {
 
     /// Sends requests at these seconds; `answers` returns the delay of the response to a message, if it gets one.
     fn run(requests: &[u64], answers: impl Fn(UpstreamMessage) -> Option<u64>, until: u64) -> Run {
-        let mut health = UpstreamHealth::new(ProxyTimings::default(), Instant(0));
+        let mut health = UpstreamHealth::default();
         let (mut silent_at, mut probes, mut due) =
             (Vec::new(), Vec::new(), Vec::<(u64, UpstreamMessage)>::new());
         let mut waiting = 0;
@@ -325,7 +311,7 @@ mod tests {
     fn a_closed_port_is_detected_after_two_seconds_but_not_for_a_restart_or_a_firewall() {
         // The upstream answers the first request after 1 s, and the second, after 60 s, never.
         let silent_after = |answers: bool, is_closed: fn(u64) -> bool| {
-            let mut health = UpstreamHealth::new(ProxyTimings::default(), Instant(0));
+            let mut health = UpstreamHealth::default();
             (0..65_000).step_by(100).find(|now| {
                 match now {
                     0 if answers => health.asked(Instant(0)),
@@ -353,7 +339,7 @@ mod tests {
     #[test]
     fn an_upstream_that_challenges_options_is_probed_by_cancel_or_else_seldom() {
         for (to_cancel, refusals, cancels) in [(Some(481), 1, 44), (None, 2, 2), (Some(401), 4, 2)] {
-            let mut health = UpstreamHealth::new(ProxyTimings::default(), Instant(0));
+            let mut health = UpstreamHealth::default();
             let mut probes = Vec::new();
 
             for now in (0..600).map(|second| Instant(second * 1_000)) {
@@ -375,7 +361,7 @@ mod tests {
     #[test]
     fn a_request_without_a_response_is_followed_by_probes_also_after_a_challenge() {
         for (method, status) in [(Method::Options, 401), (Method::Cancel, 481)] {
-            let mut health = UpstreamHealth::new(ProxyTimings::default(), Instant(0));
+            let mut health = UpstreamHealth::default();
             health.received(UpstreamMessage::Probe { method, status }, Instant(0));
 
             health.asked(Instant(1_000));
