@@ -17,7 +17,7 @@ use tokio::sync::watch;
 
 use crate::cluster::Cluster;
 use crate::metrics::LOOKUPS;
-use crate::origins::Origins;
+use crate::origins::WebOrigin;
 
 #[derive(Clone, Debug)]
 pub struct DispatcherConfig {
@@ -58,8 +58,8 @@ pub struct DispatcherConfig {
     pub peer_servers: Vec<Destination>,
     /// Gets a copy of each message of the public listeners.
     pub hep: Option<crate::hep::HepSettings>,
-    /// Origins of the pages that may open a WebSocket.
-    pub origins: Origins,
+    /// Origins of the pages that may open a WebSocket; empty: all pages.
+    pub origins: Vec<WebOrigin>,
     /// Load balancers that send a PROXY protocol header first on each connection.
     pub proxies: Vec<IpNet>,
     /// Shared by all dispatchers and managers; the keys for flow tokens and branches are derived from it.
@@ -198,7 +198,7 @@ impl DispatcherConfig {
             peers: Vec::new(),
             peer_servers: Vec::new(),
             hep: None,
-            origins: Origins::default(),
+            origins: Vec::new(),
             proxies: Vec::new(),
             secret,
             descriptors: None,

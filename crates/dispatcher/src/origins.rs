@@ -3,10 +3,6 @@
 //! A browser sends the page's origin in the Origin header, and pages cannot change it. So the list prevents other pages from using
 //! the session of a logged-in user. It does not restrict other programs, which may send any Origin or none; SIP authenticates them.
 
-/// Empty: all pages.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Origins(Vec<WebOrigin>);
-
 /// For example `https://phone.example.net`, with the port unless it is the default of the scheme.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WebOrigin(String);
@@ -15,14 +11,12 @@ pub struct WebOrigin(String);
 #[error("{0:?} is not an origin: write it like https://phone.example.net or http://localhost:8000")]
 pub struct NoOrigin(String);
 
-impl Origins {
-    /// `origin`: the value of the header, if there is one.
-    pub fn admits(&self, origin: Option<&[u8]>) -> bool {
-        match origin {
-            None => true,
-            Some(_) if self.0.is_empty() => true,
-            Some(origin) => self.0.iter().any(|listed| listed.0.as_bytes().eq_ignore_ascii_case(origin)),
-        }
+/// Returns whether a page may open a WebSocket. An empty list admits all pages. `origin` is the value of the header, if there is one.
+pub fn admits(listed: &[WebOrigin], origin: Option<&[u8]>) -> bool {
+    match origin {
+        None => true,
+        Some(_) if listed.is_empty() => true,
+        Some(origin) => listed.iter().any(|listed| listed.0.as_bytes().eq_ignore_ascii_case(origin)),
     }
 }
 
@@ -48,24 +42,18 @@ impl WebOrigin {
     }
 }
 
-impl FromIterator<WebOrigin> for Origins {
-    fn from_iter<I: IntoIterator<Item = WebOrigin>>(origins: I) -> Origins {
-        Origins(origins.into_iter().collect())
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn an_empty_list_admits_all_pages_and_a_list_only_its_own_and_other_programs() {
-        let listed: Origins = [WebOrigin::parse("https://phone.example.net").unwrap()].into_iter().collect();
+        let listed = [WebOrigin::parse("https://phone.example.net").unwrap()];
 
-        assert!(Origins::default().admits(Some(b"https://evil.example")));
-        assert!(listed.admits(Some(b"https://Phone.example.net")) && listed.admits(None));
+        assert!(admits(&[], Some(b"https://evil.example")));
+        assert!(admits(&listed, Some(b"https://Phone.example.net")) && admits(&listed, None));
         for other in ["https://phone.example.net.evil.example", "http://phone.example.net", "null", ""] {
-            assert!(!listed.admits(Some(other.as_bytes())), "{other}");
+            assert!(!admits(&listed, Some(other.as_bytes())), "{other}");
         }
     }
 

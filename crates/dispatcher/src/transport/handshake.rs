@@ -19,7 +19,7 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 
-use crate::origins::Origins;
+use crate::origins::{WebOrigin, admits};
 
 /// Required in the request and the response (RFC 7118 section 4.1).
 const SUBPROTOCOL: &str = "sip";
@@ -85,7 +85,7 @@ impl UpgradeRefusal {
 }
 
 /// Reads the request and answers it.
-pub async fn upgrade<S>(stream: S, origins: &Origins) -> Result<Upgraded<S>, UpgradeError>
+pub async fn upgrade<S>(stream: S, origins: &[WebOrigin]) -> Result<Upgraded<S>, UpgradeError>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
@@ -114,7 +114,7 @@ where
 }
 
 /// Returns the key of a valid request.
-fn validate<B>(request: &Request<B>, origins: &Origins) -> Result<HeaderValue, UpgradeRefusal> {
+fn validate<B>(request: &Request<B>, origins: &[WebOrigin]) -> Result<HeaderValue, UpgradeRefusal> {
     let headers = request.headers();
     let demand = |holds: bool, refusal| if holds { Ok(()) } else { Err(refusal) };
     demand(request.method() == Method::GET, UpgradeRefusal::Method)?;
@@ -126,7 +126,7 @@ fn validate<B>(request: &Request<B>, origins: &Origins) -> Result<HeaderValue, U
     demand(version.is_some_and(|version| version == VERSION), UpgradeRefusal::Version)?;
     let key =
         only(headers, &header::SEC_WEBSOCKET_KEY).filter(|key| is_key(key)).ok_or(UpgradeRefusal::Key)?;
-    demand(origins.admits(headers.get(header::ORIGIN).map(HeaderValue::as_bytes)), UpgradeRefusal::Origin)?;
+    demand(admits(origins, headers.get(header::ORIGIN).map(HeaderValue::as_bytes)), UpgradeRefusal::Origin)?;
     demand(names(headers, &header::SEC_WEBSOCKET_PROTOCOL, SUBPROTOCOL), UpgradeRefusal::Subprotocol)?;
     Ok(key.clone())
 }
@@ -265,7 +265,7 @@ mod tests {
     #[tokio::test]
     async fn a_request_may_arrive_byte_by_byte_and_the_bytes_after_it_are_kept() {
         let (phone, server) = duplex(1);
-        let origins = Origins::default();
+        let origins = [];
         let request = format!("{}\r\n\r\nfra", LINES.join("\r\n"));
         let (mut reading, mut writing) = tokio::io::split(phone);
         let speak = async { writing.write_all(request.as_bytes()).await.unwrap() };
@@ -286,10 +286,10 @@ mod tests {
         let (phone, server) = duplex(100);
         drop(phone);
 
-        assert!(upgrade(server, &Origins::default()).await.is_err());
+        assert!(upgrade(server, &[]).await.is_err());
     }
 
-    async fn upgrade_and_read_on(server: tokio::io::DuplexStream, origins: &Origins) -> Vec<u8> {
+    async fn upgrade_and_read_on(server: tokio::io::DuplexStream, origins: &[WebOrigin]) -> Vec<u8> {
         let mut upgraded = upgrade(server, origins).await.unwrap();
         let mut read = upgraded.early.to_vec();
         while read.len() < 3 {
@@ -313,7 +313,7 @@ mod tests {
     async fn answer_to(lines: &[&str]) -> String {
         let (mut phone, server) = duplex(64 << 10);
         phone.write_all(format!("{}\r\n\r\n", lines.join("\r\n")).as_bytes()).await.unwrap();
-        drop(upgrade(server, &Origins::default()).await);
+        drop(upgrade(server, &[]).await);
         let mut answer = String::new();
         phone.read_to_string(&mut answer).await.unwrap();
         answer

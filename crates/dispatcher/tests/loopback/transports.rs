@@ -298,7 +298,7 @@ async fn only_a_trusted_reverse_proxy_names_the_phone_of_a_websocket() {
 async fn a_page_that_is_not_listed_is_refused_with_403() {
     let manager = FakeManager::start().await;
     let lab = Lab::of(&manager, &[(ListenerProtocol::Ws, V4)], |config| {
-        config.origins = [WebOrigin::parse("https://phone.lab.test").unwrap()].into_iter().collect();
+        config.origins = vec![WebOrigin::parse("https://phone.lab.test").unwrap()];
     })
     .await;
     let with = |origin| {

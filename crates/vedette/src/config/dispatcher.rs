@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use dispatcher::origins::{Origins, WebOrigin};
+use dispatcher::origins::WebOrigin;
 use dispatcher::{DispatcherConfig, Endpoint, Listener, ListenerProtocol, UpstreamConfig, topology};
 use proxy::upstream::locate::Destination;
 use serde::Deserialize;
@@ -172,7 +172,7 @@ impl Settings {
                 ..own.proxy.clone()
             },
             proxies: problems.take(networks("dispatcher.proxy_protocol", &own.proxy_protocol), Vec::new()),
-            origins: problems.take(origins.context("`dispatcher.origins`"), Origins::default()),
+            origins: problems.take(origins.context("`dispatcher.origins`"), Vec::new()),
             internal_tls: self.internal_tls.clone(),
             domains: self.domains.clone(),
             descriptors: descriptors::limit(),
