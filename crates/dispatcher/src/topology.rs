@@ -151,7 +151,7 @@ impl TopologyWatcher {
     /// Returns a configured address and one of the topology in turns. All of either kind may be at a site that is lost.
     fn address(&self, turn: usize) -> String {
         let learned: Vec<_> =
-            self.known.addresses().iter().filter(|address| !self.configured.contains(address)).collect();
+            self.known.addresses.iter().filter(|address| !self.configured.contains(address)).collect();
         match learned.len() {
             0 => self.configured[turn % self.configured.len()].clone(),
             count if turn % 2 == 1 => learned[turn / 2 % count].clone(),
@@ -161,12 +161,8 @@ impl TopologyWatcher {
 
     fn look_for_successor(&mut self) {
         let lasting = self.timings.successor;
-        let successor = self.foreign_clusters.successor(
-            &self.configured,
-            self.known.addresses(),
-            lasting,
-            Instant::now(),
-        );
+        let successor =
+            self.foreign_clusters.successor(&self.configured, &self.known.addresses, lasting, Instant::now());
         if let (Some(theirs), Some(ours)) = (successor, self.known.cluster()) {
             self.cluster.is_replaced(Replaced { ours, theirs });
         }
@@ -243,9 +239,9 @@ impl TopologyWatcher {
                 "Members without a usable SIP address get no requests"
             );
         }
-        self.internal_tls.advertised().replace(self.known.advertised().clone());
+        self.internal_tls.advertised().replace(self.known.advertised.clone());
         self.cluster.set_topology(state);
-        let managers = self.known.managers();
+        let managers = &self.known.managers;
         info!(address, version = state.version, managers = managers.len(), "Received a topology");
         gauge!(TOPOLOGY_VERSION).set(state.version as f64);
         self.listed.send_if_modified(|listed| {

@@ -17,10 +17,11 @@ use super::locate::{Host, ListedManager, SipAddress};
 pub struct KnownTopology {
     /// The cluster and the version; `None` before the first topology.
     at: Option<(u64, u64)>,
-    managers: Vec<ListedManager>,
-    addresses: Vec<String>,
+    pub managers: Vec<ListedManager>,
+    /// The gRPC addresses of the members.
+    pub addresses: Vec<String>,
     /// The present addresses of members that advertise one, by their gRPC addresses.
-    advertised: BTreeMap<String, String>,
+    pub advertised: BTreeMap<String, String>,
 }
 
 #[derive(Debug, PartialEq, thiserror::Error)]
@@ -68,20 +69,6 @@ impl KnownTopology {
 
     pub fn cluster(&self) -> Option<u64> {
         self.at.map(|(cluster, _)| cluster)
-    }
-
-    pub fn managers(&self) -> &[ListedManager] {
-        &self.managers
-    }
-
-    /// Returns the gRPC addresses of the members.
-    pub fn addresses(&self) -> &[String] {
-        &self.addresses
-    }
-
-    /// Returns the addresses to try first, by gRPC address.
-    pub fn advertised(&self) -> &BTreeMap<String, String> {
-        &self.advertised
     }
 }
 
@@ -132,7 +119,7 @@ mod tests {
         let (mut known, promoted) = (KnownTopology::default(), ClusterId(1).successor(7).0);
         let first = DirectoryState { standby: state(1, 9, &["far"]).members, ..state(1, 9, &["near"]) };
         known.learn(&first).unwrap();
-        assert_eq!((names(&known), known.addresses().len()), (vec!["near"], 2));
+        assert_eq!((names(&known), known.addresses.len()), (vec!["near"], 2));
 
         known.learn(&state(promoted, 1, &["far"])).unwrap();
 
@@ -151,7 +138,7 @@ mod tests {
 
         assert_eq!(known.learn(&state(1, 8, &["a", "b"])), Ok(Some(0)));
         assert_eq!(names(&known), ["a", "b"]);
-        assert_eq!(known.addresses(), ["a.test:7201", "b.test:7201"]);
+        assert_eq!(known.addresses, ["a.test:7201", "b.test:7201"]);
     }
 
     #[test]
@@ -211,8 +198,8 @@ mod tests {
 
         known.learn(&topology).unwrap();
 
-        assert_eq!(*known.advertised(), [("a.test:7201".into(), "10.0.0.11:7201".into())].into());
-        let certified: Vec<_> = known.managers().iter().map(|manager| manager.certified.as_deref()).collect();
+        assert_eq!(known.advertised, [("a.test:7201".into(), "10.0.0.11:7201".into())].into());
+        let certified: Vec<_> = known.managers.iter().map(|manager| manager.certified.as_deref()).collect();
         assert_eq!(certified, [Some("a.test"), None]);
     }
 
@@ -244,7 +231,7 @@ mod tests {
 
         known.learn(&state(1, 7, &names)).unwrap();
 
-        assert_eq!((known.managers().len(), known.addresses().len()), (ManagerId::MAX, ManagerId::MAX));
+        assert_eq!((known.managers.len(), known.addresses.len()), (ManagerId::MAX, ManagerId::MAX));
     }
 
     fn state(cluster: u64, version: u64, names: &[&str]) -> DirectoryState {
@@ -274,6 +261,6 @@ mod tests {
     }
 
     fn names(known: &KnownTopology) -> Vec<&str> {
-        known.managers().iter().map(|manager| manager.name.as_str()).collect()
+        known.managers.iter().map(|manager| manager.name.as_str()).collect()
     }
 }

@@ -73,17 +73,9 @@ const LARGEST: usize = 65_536;
 
 impl Buffers {
     /// Allocates at least one buffer. The kernel provides the memory only when it is written.
-    pub fn new(datagrams: usize) -> Buffers {
-        Buffers {
-            bytes: vec![0; LARGEST * datagrams.max(1)],
-            offered: usize::MAX,
-            has_local_addresses: false,
-        }
-    }
-
-    /// Adds room for the addresses of [`report_local_addresses`].
-    pub fn with_local_addresses(self) -> Buffers {
-        Buffers { has_local_addresses: true, ..self }
+    /// With `has_local_addresses` there is room for the addresses of [`report_local_addresses`].
+    pub fn new(datagrams: usize, has_local_addresses: bool) -> Buffers {
+        Buffers { bytes: vec![0; LARGEST * datagrams.max(1)], offered: usize::MAX, has_local_addresses }
     }
 }
 
@@ -215,7 +207,7 @@ mod tests {
 
             socket.readable().await.unwrap();
             let mut received = Vec::new();
-            let mut buffers = Buffers::new(1).with_local_addresses();
+            let mut buffers = Buffers::new(1, true);
             receive(&socket, &mut buffers, |_, from, local| received.push((from.ip(), local))).unwrap();
             assert_eq!(received, [(source, Some(local))]);
         }

@@ -131,10 +131,7 @@ impl UdpPort {
         begin: impl Fn() -> B,
         mut take: impl FnMut(Bytes, SocketAddr),
     ) {
-        let mut buffers = Buffers::new(batch);
-        if self.sources.is_some() {
-            buffers = buffers.with_local_addresses();
-        }
+        let mut buffers = Buffers::new(batch, self.sources.is_some());
         let mut worked = Duration::ZERO;
         loop {
             if std::future::poll_fn(|cx| self.socket.poll_recv_ready(cx)).await.is_err() {
