@@ -262,7 +262,7 @@ mod tests {
         let second = ReloadPlan::of(&first.next, with(&changed).unwrap()).unwrap();
         let third = ReloadPlan::of(&second.next, with(&[]).unwrap()).unwrap();
 
-        assert_eq!(first.next.manager.groups, 1);
+        assert_eq!(first.next.manager.groups, None);
         assert_eq!(first.next.dispatcher.upstream.as_deref(), Some("sip:pbx.test"));
         assert_eq!([first.reloaded, first.awaiting_restart], [["dispatcher.upstream"], ["manager.groups"]]);
         assert_eq!([second.reloaded, second.awaiting_restart], [vec![], vec!["manager.groups"]]);

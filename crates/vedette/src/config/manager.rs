@@ -19,7 +19,7 @@ use subscription_manager::{Auth, ManagerConfig, ManagerCustomers};
 
 use super::{Advertise, Problems, Settings, home, lacks, networks};
 
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Manager {
     /// Its name in the cluster.
@@ -38,7 +38,7 @@ pub struct Manager {
     /// The name of its site, if `members` has no entry for it. A manager of the second site is a standby.
     pub site: Option<String>,
     /// The number of Raft groups with which the cluster is created.
-    pub groups: u32,
+    pub groups: Option<u32>,
     /// The number of managers that hold each group, 3 or 5; without it, all.
     pub copies: Option<usize>,
     /// The same, only for a cluster that is created or restored with this setting.
@@ -46,7 +46,7 @@ pub struct Manager {
     /// Managers of one zone may fail together.
     pub zone: String,
     /// The time after which the copies of a silent manager are rebuilt elsewhere; 0: never.
-    pub rebuild_after_seconds: u64,
+    pub rebuild_after_seconds: Option<u64>,
     /// "open", "directory", or the URLs of auth-adapters.
     pub auth: Vec<String>,
     /// The algorithms of challenges, in this order: "MD5", "SHA-256", "SHA-512-256".
@@ -76,7 +76,7 @@ pub struct Manager {
     /// The StatefulSet of this manager's pod, which leaves the cluster when it is removed by a scale-down.
     pub kubernetes: Option<String>,
     /// The time after which the feature level is raised automatically once all managers run a newer release; 0: never.
-    pub finish_upgrade_seconds: u64,
+    pub finish_upgrade_seconds: Option<u64>,
     #[serde(rename = "*")]
     pub agent: presence_agent::config::AgentSettings,
 }
@@ -89,40 +89,6 @@ pub struct Member {
     pub grpc: String,
     #[serde(default)]
     pub site: String,
-}
-
-impl Default for Manager {
-    fn default() -> Manager {
-        Manager {
-            name: String::new(),
-            sip: None,
-            advertise_sip: None,
-            grpc: None,
-            data: None,
-            members: Vec::new(),
-            site: None,
-            groups: 1,
-            copies: None,
-            initial_copies: None,
-            zone: String::new(),
-            rebuild_after_seconds: 600,
-            auth: Vec::new(),
-            algorithms: None,
-            connectors: Vec::new(),
-            connector_networks: Vec::new(),
-            calendar_networks: Vec::new(),
-            issuer_networks: Vec::new(),
-            connector_ca: None,
-            connector_proxy: None,
-            connector_no_proxy: Vec::new(),
-            connector_proxy_names: Vec::new(),
-            pbxs: Vec::new(),
-            ami_ca: None,
-            kubernetes: None,
-            finish_upgrade_seconds: 3600,
-            agent: Default::default(),
-        }
-    }
 }
 
 impl Settings {
@@ -161,8 +127,7 @@ impl Settings {
         });
         let listed =
             own.members.iter().find(|member| member.name == own.name).map(|member| member.site.clone());
-        let raise_after =
-            Some(Duration::from_secs(own.finish_upgrade_seconds)).filter(|after| !after.is_zero());
+        let raise_after = own.finish_upgrade_seconds.map_or(Levels::default().raise_after, unless_zero);
         let mut agent = own.agent.clone();
         problems.take(agent.normalise(&self.domains).map_err(anyhow::Error::msg), ());
         let config = ManagerConfig {
@@ -172,7 +137,7 @@ impl Settings {
                 sip: known_sip,
                 advertise,
                 site: own.site.clone().or(listed).unwrap_or_default(),
-                declared: Declared { members: members.collect(), groups: own.groups.max(1) },
+                declared: Declared { members: members.collect(), groups: own.groups.unwrap_or(1).max(1) },
                 keys: Keys::new(secret.derive("members").keys().map(|key| key.sign(&[]))),
                 secrets: secret.ids(),
                 data,
@@ -237,9 +202,14 @@ fn spread(own: &Manager) -> anyhow::Result<Spread> {
         initial_copies: checked("initial_copies", own.initial_copies)?,
         zone: own.zone.trim().to_owned(),
         common: subscription_manager::catalogue_slot(),
-        rebuild_after: Some(Duration::from_secs(own.rebuild_after_seconds)).filter(|after| !after.is_zero()),
+        rebuild_after: own.rebuild_after_seconds.map_or(Spread::default().rebuild_after, unless_zero),
         ..Spread::default()
     })
+}
+
+/// Returns `None` for 0, which means never.
+fn unless_zero(seconds: u64) -> Option<Duration> {
+    (seconds > 0).then(|| Duration::from_secs(seconds))
 }
 
 fn connectors(own: &Manager) -> anyhow::Result<Connectors> {
