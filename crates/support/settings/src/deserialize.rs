@@ -29,14 +29,6 @@ const UNITS: [(&str, TimeUnit); 4] = [
     ("_days", TimeUnit::Days),
 ];
 
-impl<'de> IntoDeserializer<'de, Problem> for Value {
-    type Deserializer = Value;
-
-    fn into_deserializer(self) -> Value {
-        self
-    }
-}
-
 /// Defines methods that do what another one does.
 macro_rules! forward {
     ($($method:ident => $to:ident),*) => {$(
