@@ -95,7 +95,6 @@ impl Connector {
         graph.reads.then(|| TeamsReader {
             connector: self.name().to_owned(),
             graph: graph.clone(),
-            client: self.client.clone(),
             connections: self.rules.connections,
             max_users: self.rules.presentities,
             clock: self.clock.clone(),
@@ -140,7 +139,7 @@ impl Connector {
     async fn send(&self, delivery: &Delivery) -> DeliveryResult {
         let now = (self.clock)();
         match &*self.service {
-            Service::Graph(graph) => graph.deliver(delivery, &self.client).await,
+            Service::Graph(graph) => graph.deliver(delivery).await,
             _ if matches!(delivery, Delivery::Withdraw(_)) => DeliveryResult::Delivered { renew: None },
             // By Standard Webhooks the status alone decides.
             Service::Webhook(webhook) => {

@@ -12,7 +12,7 @@ use tracing::info;
 
 use super::{json, printable};
 use crate::deliveries::DeliveryResult;
-use crate::guard::{Guard, GuardedClient, Reply};
+use crate::guard::{GuardedClient, Reply};
 use crate::secret::ConnectorSecret;
 use crate::settings::{Flaw, GraphSettings};
 use crate::template::form;
@@ -26,6 +26,7 @@ const PAUSE: Duration = Duration::from_secs(60);
 const MAX_LIFE: u64 = 86_400;
 
 pub struct Login {
+    client: GuardedClient,
     uri: Uri,
     body: ConnectorSecret,
     token: Mutex<Option<Token>>,
@@ -43,7 +44,7 @@ struct Token {
 
 impl Login {
     /// `graph` is the base URL of Graph, whose host is the scope of the token.
-    pub fn new(settings: &GraphSettings, graph: &Uri, guard: &Guard) -> Result<Login, Flaw> {
+    pub fn new(settings: &GraphSettings, graph: &Uri, client: &GuardedClient) -> Result<Login, Flaw> {
         // A value that is copied from Entra's pages often has a space at its end.
         let tenant = settings.tenant.trim();
         let client_id = settings.client_id.trim();
@@ -66,7 +67,8 @@ impl Login {
             ("grant_type", "client_credentials".to_owned()),
         ]);
         Ok(Login {
-            uri: guard.check_url(&url)?,
+            client: client.clone(),
+            uri: client.guard().check_url(&url)?,
             body: body.into(),
             token: Mutex::default(),
             in_progress: tokio::sync::Mutex::default(),
@@ -76,11 +78,7 @@ impl Login {
     /// Returns a valid token for the header Authorization, but not `refused`.
     ///
     /// There is one login at a time. Others wait for it only if the present token cannot be used.
-    pub async fn token(
-        &self,
-        refused: Option<&HeaderValue>,
-        client: &GuardedClient,
-    ) -> Result<HeaderValue, DeliveryResult> {
+    pub async fn token(&self, refused: Option<&HeaderValue>) -> Result<HeaderValue, DeliveryResult> {
         let asked = Instant::now();
         let current = || {
             let token = self.token.lock().clone();
@@ -104,7 +102,7 @@ impl Login {
         {
             return Err(failure.clone());
         }
-        match self.log_in(client).await {
+        match self.log_in().await {
             Ok(token) => {
                 *self.token.lock() = Some(token.clone());
                 Ok(token.header)
@@ -121,13 +119,13 @@ impl Login {
         }
     }
 
-    async fn log_in(&self, client: &GuardedClient) -> Result<Token, DeliveryResult> {
+    async fn log_in(&self) -> Result<Token, DeliveryResult> {
         let request = Request::post(self.uri.clone())
             .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
             .body(Bytes::from(self.body.reveal().to_owned()))
             .expect("each part is valid");
         let now = Instant::now();
-        let reply = client.send(request, LIMITS).await?;
+        let reply = self.client.send(request, LIMITS).await?;
         let json = json(&reply).unwrap_or_default();
         if !reply.status.is_success() {
             return Err(failure(&reply, &json));

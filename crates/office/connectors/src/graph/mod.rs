@@ -68,6 +68,7 @@ const POLL_LIMITS: RequestLimits = RequestLimits { timeout: Duration::from_secs(
 const WITHHELD: Duration = Duration::from_secs(60);
 
 pub struct Graph {
+    client: GuardedClient,
     login: Login,
     url: String,
     application: String,
@@ -120,7 +121,8 @@ impl Graph {
             return Err(Flaw::OneUser);
         }
         Ok(Graph {
-            login: Login::new(settings, &uri, client.guard())?,
+            client: client.clone(),
+            login: Login::new(settings, &uri, client)?,
             url,
             application: settings.client_id.trim().to_owned(),
             user,
@@ -138,15 +140,11 @@ impl Graph {
         self.user.has("email")
     }
 
-    pub async fn deliver(&self, delivery: &Delivery, client: &GuardedClient) -> DeliveryResult {
-        self.try_deliver(delivery, client).await.unwrap_or_else(|failure| failure)
+    pub async fn deliver(&self, delivery: &Delivery) -> DeliveryResult {
+        self.try_deliver(delivery).await.unwrap_or_else(|failure| failure)
     }
 
-    async fn try_deliver(
-        &self,
-        delivery: &Delivery,
-        client: &GuardedClient,
-    ) -> Result<DeliveryResult, DeliveryResult> {
+    async fn try_deliver(&self, delivery: &Delivery) -> Result<DeliveryResult, DeliveryResult> {
         let state = delivery.state();
         let session = match delivery {
             Delivery::Send(state) => self.session(state),
@@ -158,14 +156,14 @@ impl Graph {
             return Err(DeliveryResult::Rejected { reason: NO_EMAIL.into() });
         }
         let user = self.user.plain(&Values::new(state, &key, state.status.name()));
-        let id = self.object_id(&user, client).await?.ok_or_else(unknown)?;
+        let id = self.object_id(&user).await?.ok_or_else(unknown)?;
 
         if let Some(wait) = self.echoes.lock().time_until_write(&id, Pair::of(session), Instant::now()) {
             return Ok(DeliveryResult::Postponed { wait });
         }
         if self.reads {
             // A log-in that failed after `begin_write` would leave an echo to wait for, although nothing was sent.
-            self.login.token(None, client).await?;
+            self.login.token(None).await?;
         }
         let is_withheld = Pair::of(session)
             .filter(|_| self.reads)
@@ -194,7 +192,7 @@ impl Graph {
             Session::None => ("clearPresence", json!({ "sessionId": self.application })),
         };
         let path = format!("/users/{id}/presence/{action}");
-        let reply = self.send(Method::POST, &path, Some(&body), LIMITS, client).await?;
+        let reply = self.send(Method::POST, &path, Some(&body), LIMITS).await?;
         // After any other error of the server the session may have been set.
         let is_refused = reply.status.is_client_error() || reply.status == StatusCode::SERVICE_UNAVAILABLE;
         if is_refused && let Some(pair) = Pair::of(session) {
@@ -259,9 +257,9 @@ impl Graph {
     }
 
     /// Returns the presences of at most [`readings::MAX_IDS`] users. The failure is `Rejected` if the ids may be its cause.
-    async fn presences(&self, ids: Vec<&str>, client: &GuardedClient) -> Result<Presences, DeliveryResult> {
+    async fn presences(&self, ids: Vec<&str>) -> Result<Presences, DeliveryResult> {
         let path = "/communications/getPresencesByUserId";
-        let reply = self.send(Method::POST, path, Some(&json!({ "ids": ids })), POLL_LIMITS, client).await?;
+        let reply = self.send(Method::POST, path, Some(&json!({ "ids": ids })), POLL_LIMITS).await?;
         let refused = |reason: String| DeliveryResult::Refused { reason, retry_after: None };
         match reply.status {
             status if status.is_success() => {
@@ -293,19 +291,15 @@ impl Graph {
     }
 
     /// Returns the object id of a user. A first lookup shares that of the writes, which halves the requests after a start.
-    async fn look_up(
-        &self,
-        lookup: &Lookup,
-        client: &GuardedClient,
-    ) -> Result<Option<String>, DeliveryResult> {
+    async fn look_up(&self, lookup: &Lookup) -> Result<Option<String>, DeliveryResult> {
         if lookup.is_repeat {
             self.users.lock().remove(&lookup.name);
         }
-        self.object_id(&lookup.name, client).await
+        self.object_id(&lookup.name).await
     }
 
     /// Returns the object id of a user in lower case; `None` if there is none.
-    async fn object_id(&self, user: &str, client: &GuardedClient) -> Result<Option<String>, DeliveryResult> {
+    async fn object_id(&self, user: &str) -> Result<Option<String>, DeliveryResult> {
         if is_object_id(user) {
             return Ok(Some(user.to_ascii_lowercase()));
         }
@@ -318,9 +312,9 @@ impl Graph {
             Some(User::UnknownUntil(until)) if Instant::now() < *until => return Ok(None),
             _ => {}
         }
-        let mut id = self.id_of_principal(user, client).await?;
+        let mut id = self.id_of_principal(user).await?;
         if id.is_none() && self.names_users_by_email() {
-            id = self.id_of_mail_address(user, client).await?;
+            id = self.id_of_mail_address(user).await?;
         }
         let found = id.clone().map_or_else(|| User::UnknownUntil(Instant::now() + UNKNOWN), User::Known);
         let mut users = self.users.lock();
@@ -331,27 +325,19 @@ impl Graph {
         Ok(id)
     }
 
-    async fn id_of_principal(
-        &self,
-        name: &str,
-        client: &GuardedClient,
-    ) -> Result<Option<String>, DeliveryResult> {
+    async fn id_of_principal(&self, name: &str) -> Result<Option<String>, DeliveryResult> {
         let mut path = "/users/".to_owned();
         settings::percent_encode(name, &mut path);
         path.push_str("?$select=id");
-        self.read_directory(&path, client).await?.as_ref().map(id_of).transpose()
+        self.read_directory(&path).await?.as_ref().map(id_of).transpose()
     }
 
     /// In many companies the principal name is an account name such as `u1234@corp.example`, and differs from the mail address.
-    async fn id_of_mail_address(
-        &self,
-        address: &str,
-        client: &GuardedClient,
-    ) -> Result<Option<String>, DeliveryResult> {
+    async fn id_of_mail_address(&self, address: &str) -> Result<Option<String>, DeliveryResult> {
         let mut path = "/users?$select=id&$filter=".to_owned();
         // OData writes a quote inside a text twice.
         settings::percent_encode(&format!("mail eq '{}'", address.replace('\'', "''")), &mut path);
-        let Some(answer) = self.read_directory(&path, client).await? else { return Ok(None) };
+        let Some(answer) = self.read_directory(&path).await? else { return Ok(None) };
         // Two accounts can have one mail address, and the wrong one would show the calls of another person.
         match answer["value"].as_array().map(Vec::as_slice) {
             Some([user]) => id_of(user).map(Some),
@@ -360,12 +346,8 @@ impl Graph {
     }
 
     /// Returns `None` if there is no such resource.
-    async fn read_directory(
-        &self,
-        path: &str,
-        client: &GuardedClient,
-    ) -> Result<Option<Value>, DeliveryResult> {
-        let reply = self.send(Method::GET, path, None, LIMITS, client).await?;
+    async fn read_directory(&self, path: &str) -> Result<Option<Value>, DeliveryResult> {
+        let reply = self.send(Method::GET, path, None, LIMITS).await?;
         match reply.status {
             status if status.is_success() => json(&reply).map(Some).ok_or_else(no_object_id),
             // 400: the text cannot be a name.
@@ -381,12 +363,11 @@ impl Graph {
         path: &str,
         body: Option<&Value>,
         limits: RequestLimits,
-        client: &GuardedClient,
     ) -> Result<Reply, DeliveryResult> {
         let uri: Uri = format!("{}{path}", self.url).parse().expect("the path is encoded");
         let mut refused = None;
         loop {
-            let token = self.login.token(refused.as_ref(), client).await?;
+            let token = self.login.token(refused.as_ref()).await?;
             let request = Request::builder()
                 .method(method.clone())
                 .uri(uri.clone())
@@ -394,7 +375,7 @@ impl Graph {
                 .header(CONTENT_TYPE, "application/json")
                 .body(Bytes::from(body.map(Value::to_string).unwrap_or_default()))
                 .expect("each part is valid");
-            let reply = client.send(request, limits).await?;
+            let reply = self.client.send(request, limits).await?;
             if reply.status != StatusCode::UNAUTHORIZED || refused.is_some() {
                 return Ok(reply);
             }

@@ -16,7 +16,6 @@ use super::Graph;
 use super::presences::Presences;
 use super::readings::{Backoff, Change, InheritedReading, LIFETIME, Lookup, Readings};
 use crate::deliveries::DeliveryResult;
-use crate::guard::GuardedClient;
 use crate::lease::with_lease;
 
 /// Requests to the group at a time.
@@ -31,7 +30,6 @@ const MIN_LOOKUP_TIME: Duration = Duration::from_secs(2);
 pub struct TeamsReader {
     pub(crate) connector: String,
     pub(crate) graph: Arc<Graph>,
-    pub(crate) client: GuardedClient,
     pub(crate) connections: usize,
     pub(crate) max_users: usize,
     pub(crate) clock: Arc<dyn Fn() -> jiff::Timestamp + Send + Sync>,
@@ -149,12 +147,12 @@ impl Rounds<'_> {
         if !self.polls.allows(Instant::now()) {
             return false;
         }
-        let TeamsReader { graph, client, connections, .. } = self.reader;
+        let TeamsReader { graph, connections, .. } = self.reader;
         let batches = self.readings.batches();
         let requests = batches.len();
         let ask = |users: Vec<(PresentityKey, String)>| async move {
             let ids = users.iter().map(|(_, id)| id.as_str()).collect();
-            (graph.presences(ids, client).await, users)
+            (graph.presences(ids).await, users)
         };
         let mut answers = stream::iter(batches).map(ask).buffer_unordered(*connections);
         let mut answered = 0;
@@ -235,12 +233,12 @@ impl Rounds<'_> {
         if !self.lookups.allows(now) {
             return;
         }
-        let TeamsReader { graph, client, connections, .. } = self.reader;
+        let TeamsReader { graph, connections, .. } = self.reader;
         let due = self.readings.due_lookups(now);
         if due.is_empty() {
             self.lookups = Backoff::default();
         }
-        let ask = |lookup: Lookup| async move { (graph.look_up(&lookup, client).await, lookup.user) };
+        let ask = |lookup: Lookup| async move { (graph.look_up(&lookup).await, lookup.user) };
         let mut answers = stream::iter(due).map(ask).buffer_unordered(*connections);
         // A refusal may concern one user, who must not hold up the others. A missing permission refuses all, so the attempts are limited.
         let mut refusals = 0;
