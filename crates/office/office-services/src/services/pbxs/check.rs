@@ -36,6 +36,15 @@ pub struct PbxChecker {
     checks_of_tenants: Mutex<CheckAllowance>,
 }
 
+/// One check of one PBX. Its parts run at the same time, and end at the deadline.
+struct RunningCheck<'a> {
+    checker: &'a PbxChecker,
+    link: &'a OfficeLink,
+    api: &'a OfficeApi,
+    pbx: &'a Arc<CheckedPbx>,
+    deadline: Instant,
+}
+
 const MAX_RUNNING: usize = 32;
 /// At one server in ten minutes. fail2ban bans at five by default, and the running links need some.
 const MAX_FAILED_LOGINS: usize = 2;
@@ -58,11 +67,9 @@ impl PbxChecker {
             return Err(refused(Code::ResourceExhausted, error, "retry in a few seconds"));
         };
         let deadline = Instant::now() + CHECK_TIME;
-        let (of_sip, of_control, unvouched) = tokio::join!(
-            self.try_sip(api, &pbx, deadline),
-            self.read_by_control(link, api, &pbx, deadline),
-            unvouched_phones(link, api, &pbx, deadline),
-        );
+        let check = RunningCheck { checker: self, link, api, pbx: &pbx, deadline };
+        let (of_sip, of_control, unvouched) =
+            tokio::join!(check.try_sip(), check.read_by_control(), check.unvouched_phones());
         let PbxAnswers { servers, options, register, subscribe, .. } = of_sip;
         let answers = PbxAnswers { servers, options, register, subscribe, ..of_control };
 
@@ -88,27 +95,6 @@ impl PbxChecker {
                 .map(|lines| v1::PbxLines { place: lines.place.to_owned(), text: lines.text })
                 .collect(),
         })
-    }
-
-    async fn try_sip(&self, api: &OfficeApi, pbx: &CheckedPbx, deadline: Instant) -> PbxAnswers {
-        if pbx.server.is_none() {
-            return PbxAnswers::default();
-        }
-        let (server, others, response) = match in_time(deadline, self.find_server(api, pbx)).await {
-            Ok(found) => found,
-            Err(reason) => return PbxAnswers { options: Some(Err(reason)), ..PbxAnswers::default() },
-        };
-        let servers = [server.clone()].into_iter().chain(others).collect();
-        let mut answers = PbxAnswers { servers, options: Some(Ok(response)), ..PbxAnswers::default() };
-        if pbx.settings.upstream {
-            let from = known_sender(pbx, &api.known_catalogue().catalogue);
-            answers.register =
-                Some(in_time(deadline, api.pbx_client.query_bindings(pbx, &from, &server)).await);
-        }
-        if pbx.is_subscribed() {
-            answers.subscribe = Some(in_time(deadline, self.try_account(api, pbx, &server)).await);
-        }
-        answers
     }
 
     /// Returns the kind of a PBX that answers at once.
@@ -144,86 +130,6 @@ impl PbxChecker {
         Ok((server, others, response))
     }
 
-    /// A log-in without an answer stays counted: the PBX may have refused it.
-    async fn try_account(
-        &self,
-        api: &OfficeApi,
-        pbx: &CheckedPbx,
-        server: &RemoteServer,
-    ) -> Result<PbxResponse, String> {
-        let name = format!("sip {}", server.address.ip());
-        if let Some(hub) = api.pbx_links.held()
-            && hub.is_budget_used_up(server.address.ip()).await
-        {
-            return Err("not tried: the last log-ins have failed, and the PBX might ban Vedette; check again in ten minutes".to_owned());
-        }
-        self.take_login(&name)?;
-        let response = api.pbx_client.subscribe(pbx, server).await?;
-        if pbx.account.is_none() || !response.refuses_login() {
-            self.failed_logins.lock().refund(&name);
-        } else if let Some(hub) = api.pbx_links.held() {
-            hub.count_failure(server.address.ip()).await;
-        }
-        Ok(response)
-    }
-
-    /// Returns the answers that do not come by SIP.
-    async fn read_by_control(
-        &self,
-        link: &OfficeLink,
-        api: &OfficeApi,
-        pbx: &Arc<CheckedPbx>,
-        deadline: Instant,
-    ) -> PbxAnswers {
-        let all = &api.integrations.pbx_settings();
-        let mut answers =
-            PbxAnswers { control: self.try_control(api, pbx, deadline).await, ..PbxAnswers::default() };
-        if let Some(destination) = pbx.control_destination()
-            && let Ok(resolved) =
-                timeout_at(deadline, all.resolver.resolve(destination, pbx.guard.as_ref())).await
-        {
-            answers.control_addresses = resolved.servers.iter().map(|server| server.address.ip()).collect();
-        }
-        // After a refused log-in another one would bring a ban closer.
-        if !matches!(answers.control, Some(Ok(_))) || !pbx.has_ami() || !pbx.settings.upstream {
-            return answers;
-        }
-        let domain = &pbx.settings.domain;
-        let names = vouched_names(api).remove(domain).unwrap_or_default();
-        let listed = timeout_at(deadline, pbx::list_endpoints(pbx.clone(), all, &names)).await;
-        let endpoints = listed.unwrap_or_else(|_| Err("the PBX does not answer in time".to_owned()));
-        if let Ok(endpoints) = &endpoints {
-            answers.phones = phones_of(link, api, domain, endpoints, deadline).await;
-        }
-        answers.endpoints = Some(endpoints);
-        answers
-    }
-
-    async fn try_control(
-        &self,
-        api: &OfficeApi,
-        pbx: &Arc<CheckedPbx>,
-        deadline: Instant,
-    ) -> Option<Result<Option<String>, String>> {
-        let name = format!("control {}", pbx.settings.control_server()?.trim().to_ascii_lowercase());
-        if let Err(reason) = self.take_login(&name) {
-            return Some(Err(reason));
-        }
-        let hosts = api.integrations.entries().own_hosts(pbx);
-        let tried =
-            timeout_at(deadline, pbx::try_control(pbx.clone(), hosts, &api.integrations.pbx_settings()))
-                .await;
-        if !matches!(&tried, Ok(Err(failure)) if failure.is_login_refused()) {
-            self.failed_logins.lock().refund(&name);
-        }
-        Some(match tried {
-            Ok(result) => result.map_err(|failure| failure.to_string()),
-            Err(_) => {
-                Err("the PBX does not answer in time; check that its firewall admits the managers".to_owned())
-            }
-        })
-    }
-
     fn take_login(&self, server: &str) -> Result<(), String> {
         self.take(&self.failed_logins, server, "the last log-ins have failed")
     }
@@ -250,34 +156,135 @@ impl Default for PbxChecker {
     }
 }
 
-/// Returns the addresses of the phones with a vouch, from the groups that answer in time.
-async fn phones_of(
-    link: &OfficeLink,
-    api: &OfficeApi,
-    domain: &str,
-    endpoints: &BTreeMap<String, AmiEndpoint>,
-    deadline: Instant,
-) -> BTreeMap<String, Vec<IpAddr>> {
-    let names: Vec<_> = endpoints.keys().cloned().collect();
-    let mut phones = BTreeMap::new();
-    for names in names.chunks(MAX_LOOKUPS) {
-        let mut calls = Vec::new();
-        for name in names {
-            let user = PresentityKey::of(&format!("sip:{name}@{domain}"));
-            calls.push(async move {
-                let user = user?;
-                link.call(api.demux.group_of(&user), ApiRequest::Vouches(user)).await.ok()
-            });
+impl RunningCheck<'_> {
+    async fn try_sip(&self) -> PbxAnswers {
+        let RunningCheck { checker, api, pbx, deadline, .. } = *self;
+        if pbx.server.is_none() {
+            return PbxAnswers::default();
         }
-        let Ok(replies) = timeout_at(deadline, join_all(calls)).await else { break };
-        for (name, reply) in names.iter().zip(replies) {
-            if let Some(ApiReply::Vouches(vouches)) = reply {
-                let flows = vouches.routes.iter().filter_map(|route| route_flow(route));
-                phones.insert(name.clone(), flows.map(|flow| flow.remote.ip()).collect());
+        let (server, others, response) = match in_time(deadline, checker.find_server(api, pbx)).await {
+            Ok(found) => found,
+            Err(reason) => return PbxAnswers { options: Some(Err(reason)), ..PbxAnswers::default() },
+        };
+        let servers = [server.clone()].into_iter().chain(others).collect();
+        let mut answers = PbxAnswers { servers, options: Some(Ok(response)), ..PbxAnswers::default() };
+        if pbx.settings.upstream {
+            let from = known_sender(pbx, &api.known_catalogue().catalogue);
+            answers.register =
+                Some(in_time(deadline, api.pbx_client.query_bindings(pbx, &from, &server)).await);
+        }
+        if pbx.is_subscribed() {
+            answers.subscribe = Some(in_time(deadline, self.try_account(&server)).await);
+        }
+        answers
+    }
+
+    /// A log-in without an answer stays counted: the PBX may have refused it.
+    async fn try_account(&self, server: &RemoteServer) -> Result<PbxResponse, String> {
+        let RunningCheck { checker, api, pbx, .. } = *self;
+        let name = format!("sip {}", server.address.ip());
+        if let Some(hub) = api.pbx_links.held()
+            && hub.is_budget_used_up(server.address.ip()).await
+        {
+            return Err("not tried: the last log-ins have failed, and the PBX might ban Vedette; check again in ten minutes".to_owned());
+        }
+        checker.take_login(&name)?;
+        let response = api.pbx_client.subscribe(pbx, server).await?;
+        if pbx.account.is_none() || !response.refuses_login() {
+            checker.failed_logins.lock().refund(&name);
+        } else if let Some(hub) = api.pbx_links.held() {
+            hub.count_failure(server.address.ip()).await;
+        }
+        Ok(response)
+    }
+
+    /// Returns the answers that do not come by SIP.
+    async fn read_by_control(&self) -> PbxAnswers {
+        let RunningCheck { api, pbx, deadline, .. } = *self;
+        let all = &api.integrations.pbx_settings();
+        let mut answers = PbxAnswers { control: self.try_control().await, ..PbxAnswers::default() };
+        if let Some(destination) = pbx.control_destination()
+            && let Ok(resolved) =
+                timeout_at(deadline, all.resolver.resolve(destination, pbx.guard.as_ref())).await
+        {
+            answers.control_addresses = resolved.servers.iter().map(|server| server.address.ip()).collect();
+        }
+        // After a refused log-in another one would bring a ban closer.
+        if !matches!(answers.control, Some(Ok(_))) || !pbx.has_ami() || !pbx.settings.upstream {
+            return answers;
+        }
+        let names = vouched_names(api).remove(&pbx.settings.domain).unwrap_or_default();
+        let listed = timeout_at(deadline, pbx::list_endpoints(pbx.clone(), all, &names)).await;
+        let endpoints = listed.unwrap_or_else(|_| Err("the PBX does not answer in time".to_owned()));
+        if let Ok(endpoints) = &endpoints {
+            answers.phones = self.phones_of(endpoints).await;
+        }
+        answers.endpoints = Some(endpoints);
+        answers
+    }
+
+    async fn try_control(&self) -> Option<Result<Option<String>, String>> {
+        let RunningCheck { checker, api, pbx, deadline, .. } = *self;
+        let name = format!("control {}", pbx.settings.control_server()?.trim().to_ascii_lowercase());
+        if let Err(reason) = checker.take_login(&name) {
+            return Some(Err(reason));
+        }
+        let hosts = api.integrations.entries().own_hosts(pbx);
+        let tried =
+            timeout_at(deadline, pbx::try_control(pbx.clone(), hosts, &api.integrations.pbx_settings()))
+                .await;
+        if !matches!(&tried, Ok(Err(failure)) if failure.is_login_refused()) {
+            checker.failed_logins.lock().refund(&name);
+        }
+        Some(match tried {
+            Ok(result) => result.map_err(|failure| failure.to_string()),
+            Err(_) => {
+                Err("the PBX does not answer in time; check that its firewall admits the managers".to_owned())
+            }
+        })
+    }
+
+    /// Returns the addresses of the phones with a vouch, from the groups that answer in time.
+    async fn phones_of(&self, endpoints: &BTreeMap<String, AmiEndpoint>) -> BTreeMap<String, Vec<IpAddr>> {
+        let RunningCheck { link, api, pbx, deadline, .. } = *self;
+        let names: Vec<_> = endpoints.keys().cloned().collect();
+        let mut phones = BTreeMap::new();
+        for names in names.chunks(MAX_LOOKUPS) {
+            let mut calls = Vec::new();
+            for name in names {
+                let user = PresentityKey::of(&format!("sip:{name}@{}", pbx.settings.domain));
+                calls.push(async move {
+                    let user = user?;
+                    link.call(api.demux.group_of(&user), ApiRequest::Vouches(user)).await.ok()
+                });
+            }
+            let Ok(replies) = timeout_at(deadline, join_all(calls)).await else { break };
+            for (name, reply) in names.iter().zip(replies) {
+                if let Some(ApiReply::Vouches(vouches)) = reply {
+                    let flows = vouches.routes.iter().filter_map(|route| route_flow(route));
+                    phones.insert(name.clone(), flows.map(|flow| flow.remote.ip()).collect());
+                }
             }
         }
+        phones
     }
-    phones
+
+    /// Returns a warning for each reason for which registered phones are not vouched for, with some of their users.
+    async fn unvouched_phones(&self) -> Vec<CheckFinding> {
+        let RunningCheck { link, api, pbx, deadline, .. } = *self;
+        let entries = api.integrations.entries();
+        let Some(entry) = entries.pbxs.get(&pbx.settings.domain).filter(|_| pbx.settings.vouches) else {
+            return Vec::new();
+        };
+        let mut phones = unvouched::search(link, api, entry.domains().cloned().collect(), deadline).await;
+        phones.sort_by_key(|(_, flaw)| *flaw);
+        let warnings = phones.chunk_by(|one, next| one.1 == next.1).map(|alike| {
+            let users: Vec<_> = alike.iter().take(MAX_UNVOUCHED).map(|(user, _)| user.as_str()).collect();
+            let text = format!("{}: {}", users.join(", "), alike[0].1.advice());
+            CheckFinding { part: "vouches", verdict: CheckVerdict::Warning, text }
+        });
+        warnings.collect()
+    }
 }
 
 /// Returns a warning if the settings of the dispatchers have an upstream for the domain of the entry.
@@ -305,27 +312,6 @@ fn full_tenant(api: &OfficeApi, pbx: &CheckedPbx) -> Option<CheckFinding> {
          operator to raise the limit"
     );
     Some(CheckFinding { part: "vouches", verdict: CheckVerdict::Warning, text })
-}
-
-/// Returns a warning for each reason for which registered phones are not vouched for, with some of their users.
-async fn unvouched_phones(
-    link: &OfficeLink,
-    api: &OfficeApi,
-    pbx: &CheckedPbx,
-    deadline: Instant,
-) -> Vec<CheckFinding> {
-    let entries = api.integrations.entries();
-    let Some(entry) = entries.pbxs.get(&pbx.settings.domain).filter(|_| pbx.settings.vouches) else {
-        return Vec::new();
-    };
-    let mut phones = unvouched::search(link, api, entry.domains().cloned().collect(), deadline).await;
-    phones.sort_by_key(|(_, flaw)| *flaw);
-    let warnings = phones.chunk_by(|one, next| one.1 == next.1).map(|alike| {
-        let users: Vec<_> = alike.iter().take(MAX_UNVOUCHED).map(|(user, _)| user.as_str()).collect();
-        let text = format!("{}: {}", users.join(", "), alike[0].1.advice());
-        CheckFinding { part: "vouches", verdict: CheckVerdict::Warning, text }
-    });
-    warnings.collect()
 }
 
 async fn in_time<T>(deadline: Instant, step: impl Future<Output = Result<T, String>>) -> Result<T, String> {
