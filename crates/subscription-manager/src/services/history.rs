@@ -11,8 +11,8 @@ use proto::v1::{
     DeleteHistoryRequest, DeleteHistoryResponse, ExportPiece, ExportRequest, FillPiece, HistoryRequest,
     HistoryResponse, RecordGap,
 };
-use rpc::ReplyStream;
 use rpc::v1::record_server::Record;
+use rpc::{Answer, ReplyStream};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
@@ -79,10 +79,7 @@ impl HistoryService {
 }
 
 impl Record for HistoryService {
-    async fn export(
-        &self,
-        request: Request<ExportRequest>,
-    ) -> Result<Response<ReplyStream<ExportPiece>>, Status> {
+    async fn export(&self, request: Request<ExportRequest>) -> Answer<ReplyStream<ExportPiece>> {
         let ExportRequest { domains, from, to } = request.into_inner();
         let reader = self.link.api()?.kept_history()?;
         let place = reader.reserve()?;
@@ -115,10 +112,7 @@ impl Record for HistoryService {
         Ok(Response::new(Box::pin(ReceiverStream::new(pieces))))
     }
 
-    async fn delete_history(
-        &self,
-        request: Request<DeleteHistoryRequest>,
-    ) -> Result<Response<DeleteHistoryResponse>, Status> {
+    async fn delete_history(&self, request: Request<DeleteHistoryRequest>) -> Answer<DeleteHistoryResponse> {
         let (key, group) = self.link.key(&request.get_ref().presentity).await?;
         // An equal document would be taken for a repeated command.
         let document = |_: &Bytes, replaces| Ok(format!("after {replaces}").into());
@@ -148,7 +142,7 @@ impl Record for HistoryService {
         Ok(Response::new(DeleteHistoryResponse { position: position.to_string() }))
     }
 
-    async fn fill(&self, request: Request<RecordGap>) -> Result<Response<ReplyStream<FillPiece>>, Status> {
+    async fn fill(&self, request: Request<RecordGap>) -> Answer<ReplyStream<FillPiece>> {
         let gap = gap(request.into_inner());
         let reader = self.link.api()?.kept_history()?;
         let place = reader.reserve()?;

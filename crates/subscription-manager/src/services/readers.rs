@@ -17,8 +17,8 @@ use prost::Message as _;
 use proto::v1;
 use reasons::Reason;
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
-use rpc::ReplyStream;
 use rpc::v1::readers_server::Readers;
+use rpc::{Answer, ReplyStream};
 use sip::Secret;
 use tonic::{Code, Request, Response, Status};
 
@@ -33,8 +33,6 @@ use crate::services::{boards, codec};
 const VIEWS_AT_ONCE: usize = 32;
 /// The most ended sessions under one of the 256 keys. Above: those that expire first are dropped.
 const MAX_ENDED: usize = 1_000;
-
-type Answer<T> = Result<Response<T>, Status>;
 
 #[derive(Clone)]
 pub struct ReadersService {

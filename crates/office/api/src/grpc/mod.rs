@@ -23,11 +23,11 @@ use proto::v1::{
     SourcesRequest, SourcesResponse, StatesRequest, SubscriptionsRequest, SubscriptionsResponse, UsageDay,
     UsageRequest, WatchRequest, WatchersRequest, WatchersResponse,
 };
-use rpc::ReplyStream;
 use rpc::v1::call_policy_server::{CallPolicy, CallPolicyServer};
 use rpc::v1::presence_server::{Presence, PresenceServer};
 use rpc::v1::states_server::{States, StatesServer};
 use rpc::v1::usage_server::{Usage, UsageServer};
+use rpc::{Answer, ReplyStream};
 use tokio::time::timeout;
 use tonic::codegen::Service as _;
 use tonic::metadata::MetadataMap;
@@ -125,8 +125,6 @@ fn record(method: &'static str, client: Option<SocketAddr>, refusal: Option<&Sta
     ::metrics::counter!(metrics::GRPC_RESPONSES, "method" => method, "code" => format!("{code:?}"))
         .increment(1);
 }
-
-type Answer<T> = Result<Response<T>, Status>;
 
 fn no_passwords() -> ApiError {
     let hint = "leave `credentials` out and send `authorization: Bearer TOKEN`";

@@ -12,6 +12,7 @@ use presence_agent::api::Write;
 use prost::Message as _;
 use proto::v1::catalogue_change::Kind;
 use proto::v1::{self, AuditEntry, Holder, LoginState, Person};
+use rpc::Answer;
 use rpc::v1::logins_server::Logins;
 use sip::Secret;
 use subscription_manager::office::{is_blocked, seal, unseal, write_of};
@@ -28,8 +29,6 @@ const PROVIDER_TIME: Duration = Duration::from_millis(3_800);
 /// Their limits protect the process, so all managers of a process share them.
 static WORKERS: LazyLock<Workers> = LazyLock::new(Workers::default);
 static PROVIDERS: LazyLock<Providers> = LazyLock::new(Providers::default);
-
-type Answer<T> = Result<Response<T>, Status>;
 
 #[derive(Clone)]
 pub struct LoginsService {

@@ -18,8 +18,8 @@ use proto::v1::{
     PbxRemoved, RemovePbxRequest, SetPbxRequest, StartCallRequest,
 };
 use reasons::Reason;
-use rpc::refused;
 use rpc::v1::pbxs_server::Pbxs;
+use rpc::{Answer, refused};
 use sip::PbxKind;
 use subscription_manager::metrics::FULL;
 use subscription_manager::office::{ApiLink, ReaderViews, addresses, audit, checked_write};
@@ -43,7 +43,7 @@ pub struct PbxsService {
 }
 
 impl Pbxs for PbxsService {
-    async fn list(&self, request: Request<ListPbxsRequest>) -> Result<Response<PbxList>, Status> {
+    async fn list(&self, request: Request<ListPbxsRequest>) -> Answer<PbxList> {
         let ListPbxsRequest { rights, domain, wants_unvouched } = request.into_inner();
         let api = self.link.api()?;
         let rights = rights.unwrap_or_default();
@@ -70,7 +70,7 @@ impl Pbxs for PbxsService {
         Ok(Response::new(PbxList { pbxs: pbxs.collect(), groups: api.demux.ids().len() as u32, unvouched }))
     }
 
-    async fn set(&self, request: Request<SetPbxRequest>) -> Result<Response<Pbx>, Status> {
+    async fn set(&self, request: Request<SetPbxRequest>) -> Answer<Pbx> {
         let write = checked_write(&self.link, &request)?;
         let SetPbxRequest { rights, domain, settings } = request.into_inner();
         let api = self.link.api()?;
@@ -113,7 +113,7 @@ impl Pbxs for PbxsService {
         Ok(Response::new(Pbx { revision, ..shown(&stored.settings()) }))
     }
 
-    async fn remove(&self, request: Request<RemovePbxRequest>) -> Result<Response<PbxRemoved>, Status> {
+    async fn remove(&self, request: Request<RemovePbxRequest>) -> Answer<PbxRemoved> {
         let write = checked_write(&self.link, &request)?;
         let RemovePbxRequest { rights, domain } = request.into_inner();
         let rights = rights.unwrap_or_default();
@@ -137,7 +137,7 @@ impl Pbxs for PbxsService {
         Ok(Response::new(PbxRemoved {}))
     }
 
-    async fn check(&self, request: Request<CheckPbxRequest>) -> Result<Response<PbxCheck>, Status> {
+    async fn check(&self, request: Request<CheckPbxRequest>) -> Answer<PbxCheck> {
         let CheckPbxRequest { rights, domain, settings } = request.into_inner();
         let api = self.link.api()?;
         let rights = rights.unwrap_or_default();
@@ -158,7 +158,7 @@ impl Pbxs for PbxsService {
         self.checker.check(&self.link, pbx).await.map(Response::new)
     }
 
-    async fn start_call(&self, request: Request<StartCallRequest>) -> Result<Response<CallStarted>, Status> {
+    async fn start_call(&self, request: Request<StartCallRequest>) -> Answer<CallStarted> {
         let api = self.link.api()?;
         api.integrations.egress.check()?;
         let write = checked_write(&self.link, &request)?;

@@ -13,18 +13,16 @@ mod tenants;
 use std::sync::Arc;
 
 use proto::v1::{self, AuditEntry, CatalogueVersion, ConnectorRights};
-use rpc::ReplyStream;
 use rpc::v1::people_server::People;
+use rpc::{Answer, ReplyStream};
 use subscription_manager::office::{checked_write, refusal, write_of};
 use tokio::sync::{Mutex, Semaphore};
-use tonic::{Request, Response, Status};
+use tonic::{Request, Response};
 
 use crate::state::OfficeLink;
 
 /// The largest request, in bytes: the rows of an import.
 pub const MAX_REQUEST: usize = 128 << 20;
-
-type Answer<T> = Result<Response<T>, Status>;
 
 #[derive(Clone)]
 pub struct PeopleService {

@@ -7,12 +7,12 @@ use catalogue::Tenancy;
 use futures_util::StreamExt;
 use futures_util::stream;
 use proto::v1::{UsageDay, UsageRequest};
-use rpc::ReplyStream;
 use rpc::v1::usage_server::Usage;
+use rpc::{Answer, ReplyStream};
 use subscription_manager::office::refusal;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
-use tonic::{Request, Response, Status};
+use tonic::{Request, Response};
 use tracing::debug;
 
 use crate::state::OfficeLink;
@@ -53,10 +53,7 @@ impl UsageService {
 }
 
 impl Usage for UsageService {
-    async fn get_usage(
-        &self,
-        request: Request<UsageRequest>,
-    ) -> Result<Response<ReplyStream<UsageDay>>, Status> {
+    async fn get_usage(&self, request: Request<UsageRequest>) -> Answer<ReplyStream<UsageDay>> {
         let api = self.link.api()?;
         let request = request.into_inner();
         if Tenancy::usage_includes_today(&request, api.catalogue_time()).map_err(refusal)?
