@@ -77,6 +77,11 @@ pub fn invalid(error: Reason) -> Status {
     status(Code::InvalidArgument, error)
 }
 
+/// Returns UNAVAILABLE for a cause that ends soon, with the advice to retry.
+pub fn retry_soon(cause: &'static str) -> Status {
+    status(Code::Unavailable, Reason::from(cause).and(reasons::retry_soon()))
+}
+
 /// Adds the codes and arguments of a refusal to its status.
 pub fn with_clauses(mut status: Status, error: &Reason, hint: &Reason) -> Status {
     let clauses = RefusalClauses { error: proto::clauses_of(error), hint: proto::clauses_of(hint) };

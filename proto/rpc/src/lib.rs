@@ -10,7 +10,7 @@ mod server;
 mod write;
 
 pub use client::{EncodedReply, EncodedRequest, OperationCodec, ReceivedStream};
-pub use failure::{RefusalCause, error_and_hint, invalid, reason, refused, status, with_clauses};
+pub use failure::{RefusalCause, error_and_hint, invalid, reason, refused, retry_soon, status, with_clauses};
 pub use server::{Answer, OperationServer, ReplyStream};
 pub use write::WriteMetadata;
 

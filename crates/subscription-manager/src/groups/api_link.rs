@@ -8,7 +8,7 @@ use bytes::Bytes;
 use cluster::{Clocks, Group, Members};
 use document_kinds::DocumentKind;
 use presence_agent::api::{AddressUser, ApiReply, ApiRequest, CatalogueState, Cause, SetDocument, Write};
-use reasons::{ClauseCode, Reason};
+use reasons::ClauseCode;
 use rpc::RefusalCause;
 
 use placement::{GroupId, NodeId, PresentityKey, Slot, SlotTable, Topology, timeouts};
@@ -299,12 +299,7 @@ impl<T> OnceJoined<T> {
     }
 
     pub fn get(&self) -> Result<&T, Status> {
-        self.0.get().ok_or_else(|| {
-            rpc::status(
-                Code::Unavailable,
-                Reason::from("this manager is not a member of a cluster yet").and(reasons::retry_soon()),
-            )
-        })
+        self.0.get().ok_or_else(|| rpc::retry_soon("this manager is not a member of a cluster yet"))
     }
 }
 

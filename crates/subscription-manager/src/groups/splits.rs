@@ -9,8 +9,7 @@ use placement::topology::ChangeRefused;
 use placement::{GroupId, Topology, timeouts};
 use presence_agent::api::{AgentCounts, ApiReply, ApiRequest};
 use proto::v1::{SplitGroupRequest, SplitInProgress};
-use reasons::Reason;
-use tonic::{Code, Status};
+use tonic::Status;
 use tracing::{debug, info};
 
 use crate::groups::api_link::ApiLink;
@@ -100,9 +99,7 @@ async fn largest_group(link: &ApiLink) -> Result<(GroupId, usize), Status> {
     let groups = groups.filter(|(group, _)| slots.slots_of(*group).nth(1).is_some());
     let largest =
         groups.max_by_key(|(group, subscriptions)| (*subscriptions, slots.slots_of(*group).count()));
-    largest.ok_or_else(|| {
-        rpc::status(Code::Unavailable, Reason::from("this manager is starting").and(reasons::retry_soon()))
-    })
+    largest.ok_or_else(|| rpc::retry_soon("this manager is starting"))
 }
 
 /// Splits the groups with more than `limit` subscriptions while this manager leads the system group. Never returns.

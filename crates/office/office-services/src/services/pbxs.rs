@@ -17,7 +17,6 @@ use proto::v1::{
     CallStarted, CheckPbxRequest, ConnectorRights, ListPbxsRequest, Pbx, PbxCheck, PbxLink, PbxList,
     PbxRemoved, RemovePbxRequest, SetPbxRequest, StartCallRequest,
 };
-use reasons::Reason;
 use rpc::v1::pbxs_server::Pbxs;
 use rpc::{Answer, refused};
 use sip::PbxKind;
@@ -143,10 +142,7 @@ impl Pbxs for PbxsService {
         let rights = rights.unwrap_or_default();
         let domain = opened(&rights, &domain)?;
         if api.system.leading().is_none() {
-            return Err(rpc::status(
-                Code::Unavailable,
-                Reason::from("only the leader checks PBXs").and(reasons::retry_soon()),
-            ));
+            return Err(rpc::retry_soon("only the leader checks PBXs"));
         }
         catch_up_integrations(&self.link).await?;
         let pbx = if settings.is_empty() {

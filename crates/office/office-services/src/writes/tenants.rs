@@ -9,10 +9,9 @@ use metrics::counter;
 use pbx::StoredPbx;
 use placement::{GroupId, PresentityKey, Slot};
 use presence_agent::api::{ApiRequest, Write};
-use reasons::Reason;
 use subscription_manager::call;
 use subscription_manager::office::refusal;
-use tonic::{Code, Status};
+use tonic::Status;
 use tracing::warn;
 
 use crate::metrics::USAGE_COUNTS;
@@ -72,10 +71,7 @@ pub async fn stored_in(link: &OfficeLink, domain: &str) -> Result<BTreeSet<Prese
         stored.extend(call!(link, group, ApiRequest::StoredIn(domain.to_owned()), Addresses(keys)));
     }
     if api.all_groups().await != (groups, true) {
-        return Err(rpc::status(
-            Code::Unavailable,
-            Reason::from("a group is being split").and(reasons::retry_soon()),
-        ));
+        return Err(rpc::retry_soon("a group is being split"));
     }
     Ok(stored)
 }
@@ -87,10 +83,7 @@ pub fn documents_of(
 ) -> Result<Vec<(PresentityKey, DocumentKind)>, Status> {
     let catalogue = api.catalogue()?.tenancy.catalogue;
     if catalogue.documents().unmoved_slots() > 0 {
-        return Err(rpc::status(
-            Code::Unavailable,
-            Reason::from("the upgrade is still moving documents").and(reasons::retry_soon()),
-        ));
+        return Err(rpc::retry_soon("the upgrade is still moving documents"));
     }
     let mut own = Vec::new();
     for (key, kind, stored) in catalogue.documents().iter() {
