@@ -111,10 +111,20 @@ impl ApiError {
         ApiError::new(StatusCode::SERVICE_UNAVAILABLE, error, hint).inviting(Invitation::ComeBack(ELECTION))
     }
 
+    /// The managers have failed, or have returned something that cannot be read.
+    pub fn bad_gateway(error: impl Into<Reason>, hint: impl Into<Reason>) -> ApiError {
+        ApiError::new(StatusCode::BAD_GATEWAY, error, hint)
+    }
+
+    /// The change may have been made or not.
+    pub fn outcome_unknown(error: impl Into<Reason>, hint: impl Into<Reason>) -> ApiError {
+        ApiError::new(StatusCode::GATEWAY_TIMEOUT, error, hint)
+    }
+
     pub fn timed_out() -> ApiError {
         let hint =
             "a write may have been recorded; it is safe to repeat it, and a repeated POST may then get 409";
-        ApiError::new(StatusCode::GATEWAY_TIMEOUT, "the managers did not answer in time", hint)
+        ApiError::outcome_unknown("the managers did not answer in time", hint)
     }
 
     pub fn status(&self) -> StatusCode {
@@ -232,7 +242,7 @@ impl From<Status> for ApiError {
                 let hint = "the managers run a release without this; upgrade them, and finish the upgrade with `vedette ctl upgrade finish`";
                 ApiError::new(StatusCode::NOT_IMPLEMENTED, error, hint)
             }
-            _ => ApiError::new(StatusCode::BAD_GATEWAY, error, "see the manager's log"),
+            _ => ApiError::bad_gateway(error, "see the manager's log"),
         };
         let mapped = if RefusalCause::Suspended.is_cause_of(&status) {
             mapped.with_cause(RefusalReason::TenantSuspended)

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::http::StatusCode;
 use futures_util::future::{join_all, try_join_all};
 use http_api::json::Verdict;
 use proto::{op, v1};
@@ -147,7 +146,7 @@ impl ClusterApi {
             Code::NotFound => ApiError::not_found(status.message(), HINT),
             Code::DeadlineExceeded => {
                 let error = "the split is not committed yet, and may still happen when a majority of the managers answers";
-                ApiError::new(StatusCode::GATEWAY_TIMEOUT, error, HINT)
+                ApiError::outcome_unknown( error, HINT)
             }
             _ => status.into(),
         })
@@ -190,7 +189,7 @@ impl ClusterApi {
             None => {
                 let error =
                     "not all groups have taken the time: confirm it again when every group has a leader";
-                ApiError::new(StatusCode::GATEWAY_TIMEOUT, error, HINT)
+                ApiError::outcome_unknown(error, HINT)
             }
         })
     }

@@ -191,7 +191,7 @@ fn interrupted(status: Status, when: &str) -> ApiError {
     }
     let error = format!("the import was interrupted {when}: {}", rpc::reason(&status));
     let hint = "some people may be stored; send the same import again, which stores the others";
-    ApiError::new(StatusCode::GATEWAY_TIMEOUT, error, hint)
+    ApiError::outcome_unknown(error, hint)
 }
 
 #[cfg(test)]

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use axum::http::StatusCode;
 use placement::PresentityKey;
 use proto::{Precondition, op, v1};
 use tonic::Code;
@@ -95,11 +94,7 @@ impl PbxApi {
         started.map(drop).map_err(|status| match status.code() {
             Code::DeadlineExceeded => {
                 let hint = "see whether the phone rings before you send it again";
-                ApiError::new(
-                    StatusCode::GATEWAY_TIMEOUT,
-                    "it is not known whether the call was started",
-                    hint,
-                )
+                ApiError::outcome_unknown("it is not known whether the call was started", hint)
             }
             _ => status.into(),
         })

@@ -39,7 +39,7 @@ pub async fn calendar(
     }
     let calendar = serde_json::from_slice(&stored.document).map_err(|error| {
         let error = format!("the stored calendar cannot be read: {error}");
-        ApiError::new(StatusCode::BAD_GATEWAY, error, "send it again")
+        ApiError::bad_gateway(error, "send it again")
     })?;
     Ok(Tagged(ShownCalendar::new(calendar, clock::now()), revision(&stored)))
 }

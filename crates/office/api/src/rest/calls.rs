@@ -108,7 +108,7 @@ fn written(document: &[u8]) -> JsonReply<json::CallRulesDocument> {
     let document = if document.is_empty() { b"{}" } else { document };
     let damaged = |error| {
         let error = format!("the stored rules cannot be read: {error}");
-        ApiError::new(StatusCode::BAD_GATEWAY, error, "replace them")
+        ApiError::bad_gateway(error, "replace them")
     };
     serde_json::from_slice(document).map(Json).map_err(damaged)
 }

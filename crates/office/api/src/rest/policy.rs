@@ -159,9 +159,8 @@ pub fn read_entries(texts: &[String], domain: &str) -> Result<(Vec<ResourceEntry
 }
 
 fn written(address: &PresentityKey, document: &[u8]) -> Result<json::List, ApiError> {
-    let entries = resource_lists::parse_stored(document).map_err(|bad| {
-        ApiError::new(StatusCode::BAD_GATEWAY, reasons::stored_list_unread(&bad), "replace it")
-    })?;
+    let entries = resource_lists::parse_stored(document)
+        .map_err(|bad| ApiError::bad_gateway(reasons::stored_list_unread(&bad), "replace it"))?;
     let mut list = json::List { list: address.uri(), ..json::List::default() };
     for ResourceEntry { uri, name } in entries {
         let uri = document_kinds::lists::key(&uri, address.domain()).map_or(uri, |key| key.uri());

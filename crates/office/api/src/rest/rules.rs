@@ -5,7 +5,6 @@ mod review;
 use std::collections::{BTreeMap, BTreeSet};
 
 use axum::body::Bytes;
-use axum::http::StatusCode;
 use document_kinds::DocumentKind;
 use futures_util::future::join_all;
 use http_api::json;
@@ -124,11 +123,7 @@ pub fn parsed(document: &[u8]) -> Result<Ruleset, ApiError> {
         return Ok(Ruleset::default());
     }
     let damaged = |bad: BadDocument| {
-        ApiError::new(
-            StatusCode::BAD_GATEWAY,
-            format!("the stored rules cannot be read: {bad}"),
-            "replace them by XCAP",
-        )
+        ApiError::bad_gateway(format!("the stored rules cannot be read: {bad}"), "replace them by XCAP")
     };
     Ruleset::parse(document).map_err(damaged)
 }

@@ -8,7 +8,6 @@ use api::error::ApiError;
 use api::rest::input::accounts;
 use api::rest::policy::read_entries;
 use axum::body::Bytes;
-use axum::http::StatusCode;
 use document_kinds::DocumentKind;
 use placement::PresentityKey;
 use presence::format::resource_lists::{self, ResourceEntry};
@@ -88,9 +87,8 @@ fn changed(
     added: &[ResourceEntry],
     removed: &BTreeSet<PresentityKey>,
 ) -> Result<Bytes, ApiError> {
-    let mut entries = resource_lists::parse_stored(document).map_err(|bad| {
-        ApiError::new(StatusCode::BAD_GATEWAY, reasons::stored_list_unread(&bad), "replace it")
-    })?;
+    let mut entries = resource_lists::parse_stored(document)
+        .map_err(|bad| ApiError::bad_gateway(reasons::stored_list_unread(&bad), "replace it"))?;
     let count = entries.len();
     let key = |entry: &ResourceEntry| document_kinds::lists::key(&entry.uri, list.domain());
     entries.retain(|entry| key(entry).is_none_or(|key| !removed.contains(&key)));
