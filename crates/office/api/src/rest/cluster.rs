@@ -28,23 +28,15 @@ pub async fn members(service: Shared, caller: Caller) -> JsonReply<json::Members
     Ok(Json(service.cluster.members(&caller).await?.into()))
 }
 
-pub async fn add_member(service: Shared, caller: Caller, name: Segments<String>) -> JsonReply<json::Members> {
+pub async fn add_member(service: Shared, caller: Caller, name: Segments) -> JsonReply<json::Members> {
     change_member(&service, &caller, &name.0, MemberChange::Add).await
 }
 
-pub async fn drain_member(
-    service: Shared,
-    caller: Caller,
-    name: Segments<String>,
-) -> JsonReply<json::Members> {
+pub async fn drain_member(service: Shared, caller: Caller, name: Segments) -> JsonReply<json::Members> {
     change_member(&service, &caller, &name.0, MemberChange::Drain).await
 }
 
-pub async fn remove_member(
-    service: Shared,
-    caller: Caller,
-    name: Segments<String>,
-) -> JsonReply<json::Members> {
+pub async fn remove_member(service: Shared, caller: Caller, name: Segments) -> JsonReply<json::Members> {
     change_member(&service, &caller, &name.0, MemberChange::Remove).await
 }
 

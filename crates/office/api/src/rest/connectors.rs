@@ -17,7 +17,7 @@ pub async fn connectors(service: Shared, caller: Caller) -> JsonReply<json::Conn
 pub async fn connector(
     service: Shared,
     caller: Caller,
-    Segments(name): Segments<String>,
+    Segments(name): Segments,
 ) -> TaggedReply<json::Connector> {
     let found = service.connectors.list(&caller).await?.into_iter().find(|connector| connector.name == name);
     found.map(|found| Tagged::at(found.revision.clone(), found.into())).ok_or_else(|| {
@@ -30,7 +30,7 @@ pub async fn set_connector(
     service: Shared,
     caller: Caller,
     Conditional(condition): Conditional,
-    Segments(name): Segments<String>,
+    Segments(name): Segments,
     sent: Sent<json::Connector>,
 ) -> TaggedReply<json::Connector> {
     let hint = r#"send {"kind": "webhook", "url": "https://example.com/presence", "secret": "whsec_..."}"#;
@@ -43,7 +43,7 @@ pub async fn remove_connector(
     service: Shared,
     caller: Caller,
     Conditional(condition): Conditional,
-    Segments(name): Segments<String>,
+    Segments(name): Segments,
 ) -> Result<StatusCode, ApiError> {
     service.connectors.remove(&caller, &name, &condition).await?;
     Ok(StatusCode::NO_CONTENT)

@@ -68,7 +68,7 @@ pub async fn add_token(
 pub async fn revoke_token(
     service: Shared,
     caller: Caller,
-    Segments(id): Segments<String>,
+    Segments(id): Segments,
 ) -> JsonReply<json::StoredToken> {
     let revoked = service.credentials.revoke_token(&caller, &id).await?;
     let warning = service.credentials.tokens_left_by(&caller, catalogue::Maker::Token(&revoked.key)).await;
@@ -79,7 +79,7 @@ pub async fn invite(
     service: Shared,
     caller: Caller,
     BaseUrl(base): BaseUrl,
-    Segments(address): Segments<String>,
+    Segments(address): Segments,
 ) -> Result<Response, ApiError> {
     let NewCredential { credential, secret } =
         service.credentials.invite(&caller, &service.addresses.person_address(&caller, &address)?).await?;
@@ -125,7 +125,7 @@ pub fn invitations_table(made: json::MadeInvitations) -> Response {
 pub async fn sessions(
     service: Shared,
     caller: Caller,
-    Segments(address): Segments<String>,
+    Segments(address): Segments,
 ) -> JsonReply<json::PersonSessions> {
     let address = service.addresses.person_address(&caller, &address)?;
     Ok(listed(service.credentials.sessions(&caller, &address).await?))
@@ -134,7 +134,7 @@ pub async fn sessions(
 pub async fn end_sessions(
     service: Shared,
     caller: Caller,
-    Segments(address): Segments<String>,
+    Segments(address): Segments,
 ) -> JsonReply<json::PersonSessions> {
     let address = service.addresses.person_address(&caller, &address)?;
     Ok(listed(service.credentials.end_sessions(&caller, &address, None).await?))

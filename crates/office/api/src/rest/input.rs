@@ -69,8 +69,8 @@ impl FromRequestParts<Arc<ApiService>> for Caller {
     }
 }
 
-/// The variable parts of the path.
-pub struct Segments<T>(pub T);
+/// The variable parts of the path. Most routes have one part, and the others take a tuple.
+pub struct Segments<T = String>(pub T);
 
 impl<S: Send + Sync, T: DeserializeOwned + Send> FromRequestParts<S> for Segments<T> {
     type Rejection = ApiError;

@@ -13,11 +13,7 @@ pub async fn pbxs(service: Shared, caller: Caller) -> JsonReply<json::Pbxs> {
     Ok(Json(service.pbxs.list(&caller, "").await?.into()))
 }
 
-pub async fn pbx(
-    service: Shared,
-    caller: Caller,
-    Segments(domain): Segments<String>,
-) -> TaggedReply<json::Pbx> {
+pub async fn pbx(service: Shared, caller: Caller, Segments(domain): Segments) -> TaggedReply<json::Pbx> {
     let mut found = service.pbxs.list(&caller, &domain).await?;
     let missing =
         || ApiError::not_found(format!("{domain:?} has no PBX that this token opens"), reasons::list_pbxs());
@@ -29,7 +25,7 @@ pub async fn set_pbx(
     service: Shared,
     caller: Caller,
     Conditional(condition): Conditional,
-    Segments(domain): Segments<String>,
+    Segments(domain): Segments,
     sent: Sent<json::Pbx>,
 ) -> TaggedReply<json::Pbx> {
     let settings =
@@ -42,7 +38,7 @@ pub async fn remove_pbx(
     service: Shared,
     caller: Caller,
     Conditional(condition): Conditional,
-    Segments(domain): Segments<String>,
+    Segments(domain): Segments,
 ) -> Result<StatusCode, ApiError> {
     service.pbxs.remove(&caller, &domain, &condition).await?;
     Ok(StatusCode::NO_CONTENT)
@@ -51,7 +47,7 @@ pub async fn remove_pbx(
 pub async fn check_pbx(
     service: Shared,
     caller: Caller,
-    Segments(domain): Segments<String>,
+    Segments(domain): Segments,
     sent: Sent<json::Pbx>,
 ) -> JsonReply<json::PbxCheck> {
     let settings = unchecked_body(

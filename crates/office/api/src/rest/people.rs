@@ -62,7 +62,7 @@ pub async fn people(
 pub async fn person(
     service: Shared,
     caller: Caller,
-    Segments(address): Segments<String>,
+    Segments(address): Segments,
 ) -> TaggedReply<json::Person> {
     let address = service.addresses.person_address(&caller, &address)?;
     let details = service.people.get(&caller, &address).await?;
@@ -93,7 +93,7 @@ pub async fn change_person(
     service: Shared,
     caller: Caller,
     Conditional(condition): Conditional,
-    Segments(address): Segments<String>,
+    Segments(address): Segments,
     sent: Sent<json::SetPerson>,
 ) -> TaggedReply<json::Person> {
     service.gate.access.check::<op::SetPerson>(&caller)?;
@@ -132,7 +132,7 @@ pub async fn renumber_person(
     service: Shared,
     caller: Caller,
     Conditional(condition): Conditional,
-    Segments(address): Segments<String>,
+    Segments(address): Segments,
     sent: Sent<json::NewExtension>,
 ) -> TaggedReply<json::Person> {
     service.gate.access.check::<op::RenumberPerson>(&caller)?;
@@ -145,7 +145,7 @@ pub async fn merge_people(
     service: Shared,
     caller: Caller,
     Conditional(condition): Conditional,
-    Segments(address): Segments<String>,
+    Segments(address): Segments,
     sent: Sent<json::MergeWith>,
 ) -> Result<Json<json::Merged>, ApiError> {
     service.gate.access.check::<op::MergePeople>(&caller)?;
@@ -158,7 +158,7 @@ pub async fn erase_person(
     service: Shared,
     caller: Caller,
     Conditional(condition): Conditional,
-    Segments(address): Segments<String>,
+    Segments(address): Segments,
 ) -> Result<(StatusCode, Json<json::Erased>), ApiError> {
     let address = service.addresses.person_address(&caller, &address)?;
     let is_unknown_address = service.people.is_unknown_address(&caller, &address).await;
@@ -185,7 +185,7 @@ pub async fn erase_person(
 pub async fn name(
     service: Shared,
     caller: Caller,
-    Segments(name): Segments<String>,
+    Segments(name): Segments,
 ) -> JsonReply<json::NamedAddress> {
     Ok(Json(json::NamedAddress { address: service.people.find_name(&caller, &name).await?.to_string() }))
 }

@@ -33,7 +33,7 @@ use crate::service::ApiService;
 pub async fn export(
     service: Shared,
     caller: Caller,
-    Segments(address): Segments<String>,
+    Segments(address): Segments,
 ) -> Result<Response, ApiError> {
     let address = service.addresses.person_address(&caller, &address)?;
     let export = export_person(&service, &caller, &address).await?;

@@ -131,7 +131,7 @@ pub async fn remove_source(
 pub async fn dial(
     service: Shared,
     caller: Caller,
-    Segments(code): Segments<String>,
+    Segments(code): Segments,
     sent: Sent<json::FeatureCode>,
 ) -> JsonReply<json::Dialled> {
     let hint = r#"send {"account": "alice@vedette.test", "digit": "5"} to /v1/feature-codes/%2A48, with a "note" for a custom status"#;

@@ -36,11 +36,7 @@ const MAX_NAMED: usize = 20_000;
 /// The other addresses of users, by the URI of one.
 type Aliases = BTreeMap<String, Vec<PresentityKey>>;
 
-pub async fn rules(
-    service: Shared,
-    caller: Caller,
-    Segments(subject): Segments<String>,
-) -> TaggedReply<json::Rules> {
+pub async fn rules(service: Shared, caller: Caller, Segments(subject): Segments) -> TaggedReply<json::Rules> {
     let subject = service.addresses.user_or_domain(&subject)?;
     let stored = service.documents.get(&caller, &subject, DocumentKind::Rules).await?;
     Ok(Tagged(listed(&subject, &parsed(&stored.document)?), revision(&stored)))

@@ -29,11 +29,7 @@ pub async fn tenants(
     Ok(Json(json::Tenants { tenants: tenants.collect() }))
 }
 
-pub async fn tenant(
-    service: Shared,
-    caller: Caller,
-    Segments(name): Segments<String>,
-) -> TaggedReply<json::Tenant> {
+pub async fn tenant(service: Shared, caller: Caller, Segments(name): Segments) -> TaggedReply<json::Tenant> {
     let found = service.tenants.list(&caller).await?.into_iter().find_map(|shown| {
         let revision = shown.tenant.as_ref().filter(|tenant| tenant.name == name.trim())?.revision;
         Some(Tagged::at(revision.to_string(), shown.into()))
@@ -45,7 +41,7 @@ pub async fn set_tenant(
     service: Shared,
     caller: Caller,
     Conditional(condition): Conditional,
-    Segments(name): Segments<String>,
+    Segments(name): Segments,
     sent: Sent<json::SetTenant>,
 ) -> TaggedReply<json::Tenant> {
     service.gate.access.check::<op::SetTenant>(&caller)?;
@@ -60,7 +56,7 @@ pub async fn remove_tenant(
     service: Shared,
     caller: Caller,
     Conditional(condition): Conditional,
-    Segments(name): Segments<String>,
+    Segments(name): Segments,
     query: Parameters<TenantRemovalQuery>,
 ) -> Result<StatusCode, ApiError> {
     if let Some(confirmation) = parameters(query, "the only parameter is `erase`")?.erase {
