@@ -21,6 +21,8 @@ const NEXT_ATTEMPT: u64 = 10;
 
 const CHALLENGE: HeaderValue = HeaderValue::from_static("Bearer realm=\"vedette\"");
 
+pub type ApiResult<T> = Result<T, ApiError>;
+
 /// An error response.
 #[derive(Debug, thiserror::Error)]
 #[error("{error}: {hint}")]

@@ -8,7 +8,7 @@ use tracing::debug;
 use verdict::{Observations, TenantHealths};
 
 use crate::clients::caller::Caller;
-use crate::error::ApiError;
+use crate::error::ApiResult;
 use crate::service::ApiService;
 
 /// The health of the tenants that a client may manage, with the entries from which it follows.
@@ -20,7 +20,7 @@ pub struct HealthReport {
 }
 
 impl HealthReport {
-    pub async fn read(service: &ApiService, caller: &Caller) -> Result<HealthReport, ApiError> {
+    pub async fn read(service: &ApiService, caller: &Caller) -> ApiResult<HealthReport> {
         let request = v1::ListPbxsRequest { wants_unvouched: true, ..v1::ListPbxsRequest::default() };
         let request = service.gate.admit::<op::ListPbxs>(caller, request).await?;
         let (pbxs, connectors, answers) = tokio::join!(

@@ -22,7 +22,7 @@ use xcap::{Stored, Tree, Usage, XcapRefusal, XcapTarget};
 
 use crate::clients::caller::{Caller, Door};
 use crate::clients::throttle::RequestKind;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::features::conditions::etag;
 use crate::managers::readers;
 use crate::service::ApiService;
@@ -302,7 +302,7 @@ async fn update_own_lists(
     }
 }
 
-async fn lists(service: &ApiService, caller: &Caller, subject: &PresentityKey) -> Result<Lists, ApiError> {
+async fn lists(service: &ApiService, caller: &Caller, subject: &PresentityKey) -> ApiResult<Lists> {
     let read = async |kind: DocumentKind| service.documents.get(caller, subject, kind).await;
     Ok([read(DocumentKind::RlsServices).await?.document, read(DocumentKind::ResourceLists).await?.document])
 }

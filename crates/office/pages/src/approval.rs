@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use api::clients::caller::Caller;
 use api::clients::throttle::RequestKind;
-use api::error::ApiError;
+use api::error::ApiResult;
 use api::managers::clock;
 use api::rest::rules::{change, parsed, refused};
 use api::service::ApiService;
@@ -20,7 +20,7 @@ pub async fn named(
     service: &ApiService,
     caller: &Caller,
     subject: &PresentityKey,
-) -> Result<(BTreeMap<PresentityKey, Handling>, bool), ApiError> {
+) -> ApiResult<(BTreeMap<PresentityKey, Handling>, bool)> {
     let stored = service.documents.get(caller, subject, DocumentKind::Rules).await?;
     let rules = parsed(&stored.document)?;
     let mut named = BTreeMap::new();
@@ -44,7 +44,7 @@ pub async fn set(
     subject: &PresentityKey,
     watcher: &PresentityKey,
     approval: Approval,
-) -> Result<(), ApiError> {
+) -> ApiResult<()> {
     let domain = PresentityKey::of_domain(subject.domain());
     let defaults = parsed(&service.documents.stored(&domain, DocumentKind::Rules).await?.document)?;
     let now = clock::now();

@@ -12,7 +12,7 @@ use std::time::Duration;
 use api::clients::caller::Caller;
 use api::clients::rights::Rights;
 use api::clients::throttle::RequestKind;
-use api::error::ApiError;
+use api::error::ApiResult;
 use api::follow::Outage;
 use api::follow::board::{SeenPerson, StatusBoard};
 use api::managers::readers::RECHECK;
@@ -61,7 +61,7 @@ impl Board {
         caller: &Caller,
         people: Arc<[PresentityKey]>,
         slots: Vec<PresentityKey>,
-    ) -> Result<Board, ApiError> {
+    ) -> ApiResult<Board> {
         let statuses = StatusBoard::open_within(FIRST_TILES_TIMEOUT, &pages.service, caller, people).await?;
         let places = 0..statuses.people.len();
         let hidden = places.clone().filter(|place| statuses.seen[*place] == SeenPerson::Hidden).collect();

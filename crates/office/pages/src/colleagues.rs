@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use api::clients::caller::Caller;
 use api::clients::rights::Rights;
-use api::error::ApiError;
+use api::error::{ApiError, ApiResult};
 use api::rest::policy::PARKING;
 use api::server::routing::{get, post};
 use askama::Template;
@@ -188,7 +188,7 @@ async fn events(pages: Shared, visitor: Visitor, headers: HeaderMap, query: Fiel
 }
 
 /// Returns whether the directory has more people than the stream follows.
-async fn exceeds_strip(pages: &Pages, caller: &Caller, listing: &Listing) -> Result<bool, ApiError> {
+async fn exceeds_strip(pages: &Pages, caller: &Caller, listing: &Listing) -> ApiResult<bool> {
     // Counting takes a pass over all people, which most large tenants are spared here.
     let in_departments: u32 = listing.departments.iter().map(|department| department.people).sum();
     if listing.count.max(in_departments) > MAX_FOLLOWED {
@@ -323,7 +323,7 @@ impl Found {
         caller: &Caller,
         search: &Search,
         favourites: Vec<String>,
-    ) -> Result<Found, ApiError> {
+    ) -> ApiResult<Found> {
         let request = v1::FindPeopleRequest {
             search: search.words.clone(),
             department: search.department.clone(),

@@ -13,7 +13,7 @@ use api::clients::caller::Caller;
 use api::clients::rights::Rights;
 use api::clients::throttle::RequestKind;
 use api::clients::tokens::{self, TOKEN_PREFIX, TokenId};
-use api::error::ApiError;
+use api::error::{ApiError, ApiResult};
 use api::features::credentials::among;
 use api::gate::of_domain;
 
@@ -126,7 +126,7 @@ async fn continue_session(
     user: User,
     how: &str,
     next: &str,
-) -> Result<Response, ApiError> {
+) -> ApiResult<Response> {
     let is_same = match (&visitor.session.user, &user) {
         (User::Account(present, _), User::Account(new, _)) => present == new,
         (present, new) => present == new,
@@ -155,7 +155,7 @@ async fn begin_session(
     user: User,
     how: &str,
     next: &str,
-) -> Result<Response, ApiError> {
+) -> ApiResult<Response> {
     let mut session = pages.sessions.begin(user, unix_now());
     if let User::StoredToken(key) = session.user
         && let Some(holder) = pages.service.gate.identify_key(key, visitor.caller.clone()).await?
@@ -181,7 +181,7 @@ async fn begin_session(
 }
 
 /// Stores the session of a person, so that it can be listed and ended. Returns whether the session is stored.
-async fn store(pages: &Pages, visitor: &Visitor, session: &Session, how: &str) -> Result<bool, ApiError> {
+async fn store(pages: &Pages, visitor: &Visitor, session: &Session, how: &str) -> ApiResult<bool> {
     let (address, has_proof) = match &session.user {
         User::Account(address, _) => (address, true),
         User::Person(address) => (address, false),
@@ -203,7 +203,7 @@ async fn store(pages: &Pages, visitor: &Visitor, session: &Session, how: &str) -
     }
 }
 
-async fn end_session(pages: &Pages, visitor: &Visitor) -> Result<(), ApiError> {
+async fn end_session(pages: &Pages, visitor: &Visitor) -> ApiResult<()> {
     let (service, Visitor { caller, session, .. }) = (&pages.service, visitor);
     service.gate.count(RequestKind::Write, caller)?;
     let Some(address) = caller.own_address().filter(|_| session.is_stored) else {
@@ -263,7 +263,7 @@ fn problem(error: &ApiError) -> String {
 }
 
 /// Returns the new password of a form that has it twice.
-fn new_password(fields: &Fields) -> Result<String, ApiError> {
+fn new_password(fields: &Fields) -> ApiResult<String> {
     if fields.get("password") != fields.get("again") {
         return Err(ApiError::bad_request(reasons::login_differ(), reasons::login_twice()));
     }
@@ -277,7 +277,7 @@ fn local(next: &str) -> &str {
     if is_local && next.bytes().all(|byte| byte.is_ascii_graphic()) { next } else { "" }
 }
 
-async fn by_token(pages: &Pages, visitor: &Visitor, token: &str) -> Result<User, ApiError> {
+async fn by_token(pages: &Pages, visitor: &Visitor, token: &str) -> ApiResult<User> {
     if pages.service.gate.access.tokens.is_empty() && !token.starts_with(TOKEN_PREFIX) {
         return Err(ApiError::no_tokens());
     }

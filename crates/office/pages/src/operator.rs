@@ -8,7 +8,7 @@ mod picture;
 use std::sync::Arc;
 
 use api::clients::caller::Caller;
-use api::error::ApiError;
+use api::error::{ApiError, ApiResult};
 use api::server::routing::get;
 use api::tenant_health;
 use askama::Template;
@@ -143,7 +143,7 @@ pub async fn why(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
 }
 
 /// Returns the address that a full name, an extension or an address means.
-async fn named(pages: &Pages, caller: &Caller, text: &str) -> Result<PresentityKey, ApiError> {
+async fn named(pages: &Pages, caller: &Caller, text: &str) -> ApiResult<PresentityKey> {
     if text.trim().contains(' ') {
         pages.service.people.find_name(caller, text).await
     } else {

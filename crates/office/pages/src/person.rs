@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use api::clients::caller::Caller;
-use api::error::ApiError;
+use api::error::{ApiError, ApiResult};
 use api::rest::person_export::export_person;
 use api::server::routing::{get, post};
 use askama::Template;
@@ -162,7 +162,7 @@ async fn page(
     who: &PresentityKey,
     done: &str,
     refused: Refused,
-) -> Result<PersonPage, ApiError> {
+) -> ApiResult<PersonPage> {
     let (service, caller) = (&pages.service, &visitor.caller);
     // Directly after a change another manager might still have the old state.
     let (state, sources, watchers, history, (named, is_open_to_colleagues), mut calls, mut calendar, details) =

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use api::clients::caller::Caller;
-use api::error::ApiError;
+use api::error::ApiResult;
 use api::follow::selection::{BoardSection, IfUnknown, PeopleSelector, SelectedPeople};
 use api::rest::policy::PARKING;
 use axum::http::StatusCode;
@@ -77,7 +77,7 @@ fn slots_among(selected: &SelectedPeople) -> Vec<PresentityKey> {
 }
 
 impl Selection {
-    pub async fn of(pages: &Pages, caller: &Caller, texts: &[&str]) -> Result<Selection, ApiError> {
+    pub async fn of(pages: &Pages, caller: &Caller, texts: &[&str]) -> ApiResult<Selection> {
         let selector = PeopleSelector { service: &pages.service, caller, max: MAX_PEOPLE };
         let (texts, unknown) = read_names(&selector, texts).await;
         // Without any text, a user would get the own lists in place of the refusal.
@@ -91,13 +91,13 @@ impl Selection {
     }
 
     /// The same for the stream of a page that is open.
-    pub async fn of_stream(pages: &Pages, caller: &Caller, texts: &[&str]) -> Result<Selection, ApiError> {
+    pub async fn of_stream(pages: &Pages, caller: &Caller, texts: &[&str]) -> ApiResult<Selection> {
         let selector = PeopleSelector { service: &pages.service, caller, max: MAX_PEOPLE };
         let (texts, _) = read_names(&selector, texts).await;
         Selection::open(pages, caller, selector.select_again(&texts).await?).await
     }
 
-    async fn open(pages: &Pages, caller: &Caller, selected: SelectedPeople) -> Result<Selection, ApiError> {
+    async fn open(pages: &Pages, caller: &Caller, selected: SelectedPeople) -> ApiResult<Selection> {
         let slots = slots_among(&selected);
         let board = Board::open(pages, caller, selected.people.as_slice().into(), slots).await?;
         selected.check_unread(&board.statuses)?;

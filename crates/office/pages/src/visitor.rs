@@ -8,7 +8,7 @@ use std::time::Duration;
 use api::clients::caller::Caller;
 use api::clients::rights::Rights;
 use api::clients::throttle::RequestKind;
-use api::error::ApiError;
+use api::error::{ApiError, ApiResult};
 use http_api::json::RefusalReason;
 use reasons::{ClauseCode, Reason};
 
@@ -77,7 +77,7 @@ pub type Answer = Result<Response, Refusal>;
 
 impl Visitor {
     /// Identifies the sender of a request. The sender of a session that has ended is a guest.
-    pub async fn of(pages: &Pages, request: &mut Parts) -> Result<Visitor, ApiError> {
+    pub async fn of(pages: &Pages, request: &mut Parts) -> ApiResult<Visitor> {
         let (cookies, guest) = (cookies(&request.headers), Caller::guest(&request.extensions)?);
         let mut known = None;
         if let Some(session) = pages.sessions.read(&cookies, unix_now()) {
@@ -202,12 +202,7 @@ impl SessionHolder {
 }
 
 /// Authorises a session again. Returns whether the session lasts with the rights of `caller`.
-pub async fn lasts(
-    pages: &Pages,
-    kind: RequestKind,
-    caller: &Caller,
-    session: &Session,
-) -> Result<bool, ApiError> {
+pub async fn lasts(pages: &Pages, kind: RequestKind, caller: &Caller, session: &Session) -> ApiResult<bool> {
     match identify(pages, kind, caller, session).await {
         Err(suspended) if suspended.status() == StatusCode::FORBIDDEN => Ok(false),
         found => Ok(found?.is_some_and(|holder| holder.caller.rights == caller.rights)),
@@ -221,7 +216,7 @@ pub async fn identify(
     kind: RequestKind,
     client: &Caller,
     session: &Session,
-) -> Result<Option<SessionHolder>, ApiError> {
+) -> ApiResult<Option<SessionHolder>> {
     let service = &pages.service;
     let caller = match &session.user {
         User::Guest => return Ok(Some(SessionHolder::unnamed(client.clone()))),

@@ -15,7 +15,7 @@ use reasons::Reason;
 
 use crate::clients::rights::Rights;
 use crate::clients::tokens::{TokenId, Tokens};
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::metrics::refused;
 use crate::server::ClientAddress;
 use crate::server::proxies::Local;
@@ -97,7 +97,7 @@ impl Access {
 
 impl Caller {
     /// Returns the client of a request before its token or log-in is checked.
-    pub fn guest(extensions: &Extensions) -> Result<Caller, ApiError> {
+    pub fn guest(extensions: &Extensions) -> ApiResult<Caller> {
         let is_local = extensions.get::<Local>().is_some();
         Ok(Caller { is_local, ..Caller::at(ClientAddress::of(extensions)?) })
     }

@@ -9,7 +9,7 @@ use rpc::ReceivedStream;
 use tracing::warn;
 
 use crate::clients::caller::Caller;
-use crate::error::ApiError;
+use crate::error::ApiResult;
 use crate::gate::ApiGate;
 use crate::gate::checks::check_search;
 use crate::managers::ManagerClient;
@@ -29,7 +29,7 @@ impl AuditApi {
         &self,
         caller: &Caller,
         request: v1::AuditRequest,
-    ) -> Result<ReceivedStream<v1::AuditPiece>, ApiError> {
+    ) -> ApiResult<ReceivedStream<v1::AuditPiece>> {
         let request = self.gate.admit::<op::Audit>(caller, request).await?;
         check_search(&request.search)?;
         Ok(self.managers.read::<op::Audit>(request).await?)
@@ -37,7 +37,7 @@ impl AuditApi {
 
     /// Adds an entry to the audit log about something that changes nothing, such as an export. The rights must have been checked. `domain` is
     /// empty if only operators read the entry.
-    pub async fn note(&self, caller: &Caller, what: &str, whom: &str, domain: &str) -> Result<(), ApiError> {
+    pub async fn note(&self, caller: &Caller, what: &str, whom: &str, domain: &str) -> ApiResult<()> {
         let entry =
             v1::AuditEntry { what: what.into(), whom: whom.into(), domain: domain.into(), ..caller.actor() };
         self.managers.perform::<op::Note>(caller, entry).await?;

@@ -13,7 +13,7 @@ use tonic::{Code, Status};
 use verdict::StatusAnswer;
 
 use crate::clients::caller::Caller;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::gate::ApiGate;
 use crate::managers::{ManagerClient, PROBE_TIMEOUT, READ_TIMEOUT};
 
@@ -46,13 +46,13 @@ impl ClusterApi {
     }
 
     /// Returns the verdict and the status of every manager.
-    pub async fn judged_status(&self, caller: &Caller) -> Result<(Verdict, Vec<StatusAnswer>), ApiError> {
+    pub async fn judged_status(&self, caller: &Caller) -> ApiResult<(Verdict, Vec<StatusAnswer>)> {
         self.judged_within(caller, READ_TIMEOUT).await
     }
 
     /// The same for a live view. It waits for a manager only as long as a probe does; otherwise a lost machine would delay the news of the
     /// next leader.
-    pub async fn prompt_status(&self, caller: &Caller) -> Result<(Verdict, Vec<StatusAnswer>), ApiError> {
+    pub async fn prompt_status(&self, caller: &Caller) -> ApiResult<(Verdict, Vec<StatusAnswer>)> {
         self.judged_within(caller, PROBE_TIMEOUT).await
     }
 
@@ -60,7 +60,7 @@ impl ClusterApi {
         &self,
         caller: &Caller,
         limit: Duration,
-    ) -> Result<(Verdict, Vec<StatusAnswer>), ApiError> {
+    ) -> ApiResult<(Verdict, Vec<StatusAnswer>)> {
         self.gate.admit::<op::Status>(caller, v1::StatusRequest {}).await?;
         let mut managers = self.settled_within(limit).await;
         let mut observations = verdict::Observations::of(&managers);
@@ -90,12 +90,12 @@ impl ClusterApi {
     }
 
     /// Returns the cluster's present level and the level that the build of each member supports.
-    pub async fn upgrade(&self, caller: &Caller) -> Result<v1::UpgradeStatus, ApiError> {
+    pub async fn upgrade(&self, caller: &Caller) -> ApiResult<v1::UpgradeStatus> {
         self.gate.call::<op::Upgrade>(caller, v1::UpgradeRequest {}).await
     }
 
     /// Returns the members with their roles.
-    pub async fn members(&self, caller: &Caller) -> Result<v1::MembersStatus, ApiError> {
+    pub async fn members(&self, caller: &Caller) -> ApiResult<v1::MembersStatus> {
         self.gate.call::<op::Members>(caller, v1::MembersRequest {}).await
     }
 
@@ -105,7 +105,7 @@ impl ClusterApi {
         caller: &Caller,
         name: &str,
         change: v1::MemberChange,
-    ) -> Result<v1::MembersStatus, ApiError> {
+    ) -> ApiResult<v1::MembersStatus> {
         let request = v1::ChangeMemberRequest { name: name.to_owned(), change: change.into() };
         let request = self.gate.admit::<op::ChangeMember>(caller, request).await?;
 
@@ -120,11 +120,7 @@ impl ClusterApi {
     }
 
     /// Begins to split a group; without one, the largest.
-    pub async fn split_group(
-        &self,
-        caller: &Caller,
-        group: Option<u32>,
-    ) -> Result<v1::SplitInProgress, ApiError> {
+    pub async fn split_group(&self, caller: &Caller, group: Option<u32>) -> ApiResult<v1::SplitInProgress> {
         self.gate.admit::<op::SplitGroup>(caller, Default::default()).await?;
         const HINT: &str = "`vedette ctl group` shows the groups";
         if group == Some(0) {
@@ -153,20 +149,20 @@ impl ClusterApi {
     }
 
     /// Raises the cluster's level to the highest one that every member supports.
-    pub async fn finish_upgrade(&self, caller: &Caller) -> Result<v1::UpgradeStatus, ApiError> {
+    pub async fn finish_upgrade(&self, caller: &Caller) -> ApiResult<v1::UpgradeStatus> {
         let request = self.gate.admit::<op::FinishUpgrade>(caller, v1::FinishUpgradeRequest {}).await?;
         let finished = self.managers.perform::<op::FinishUpgrade>(caller, request).await;
         finished.map_err(|status| with_remedy(status, reasons::start_newer_release()))
     }
 
-    pub async fn release_hold(&self, caller: &Caller) -> Result<(), ApiError> {
+    pub async fn release_hold(&self, caller: &Caller) -> ApiResult<()> {
         let request = self.gate.admit::<op::ReleaseHold>(caller, v1::ReleaseHoldRequest {}).await?;
         let released = self.managers.perform::<op::ReleaseHold>(caller, request).await;
         released.map(drop).map_err(|status| with_remedy(status, placement::ClusterHold::Drill.remedy()))
     }
 
     /// Sets all groups to the time of the managers' clocks, which must be about `time`.
-    pub async fn confirm_time(&self, caller: &Caller, time: u64) -> Result<(), ApiError> {
+    pub async fn confirm_time(&self, caller: &Caller, time: u64) -> ApiResult<()> {
         let request = self.gate.admit::<op::ConfirmTime>(caller, v1::ConfirmTimeRequest { time }).await?;
         const HINT: &str = "`vedette ctl status` shows the clocks and the groups";
         let managers = self.managers.status().await;
@@ -195,7 +191,7 @@ impl ClusterApi {
     }
 
     /// Begins the switchover to the site `to`, unless that site serves already.
-    pub async fn switch_sites(&self, caller: &Caller, to: String) -> Result<(), ApiError> {
+    pub async fn switch_sites(&self, caller: &Caller, to: String) -> ApiResult<()> {
         let request = self.gate.admit::<op::SwitchSites>(caller, v1::SwitchSitesRequest { to }).await?;
         let answers = self.managers.status().await.into_iter().filter_map(|(_, status)| status.ok());
         let nodes: Vec<_> = answers.map(http_api::json::NodeStatus::from).collect();
@@ -211,7 +207,7 @@ impl ClusterApi {
     }
 
     /// Begins to make the standbys the cluster. Returns the status of the founder.
-    pub async fn promote(&self, caller: &Caller) -> Result<v1::NodeStatus, ApiError> {
+    pub async fn promote(&self, caller: &Caller) -> ApiResult<v1::NodeStatus> {
         self.gate.admit::<op::Promote>(caller, Default::default()).await?;
         let managers = self.managers.status().await.into_iter();
         let standbys =
@@ -243,7 +239,7 @@ impl ClusterApi {
     }
 
     /// Withdraws the agreement to an unfinished promotion at every standby that answers.
-    pub async fn withdraw_promotion(&self, caller: &Caller) -> Result<(), ApiError> {
+    pub async fn withdraw_promotion(&self, caller: &Caller) -> ApiResult<()> {
         let request = v1::PromoteRequest { founder: 0, begins: false };
         let request = self.gate.admit::<op::Promote>(caller, request).await?;
         let mut agreed = self.managers.status().await;
@@ -257,13 +253,13 @@ impl ClusterApi {
         Ok(())
     }
 
-    async fn ask_standby(&self, address: &str, request: v1::PromoteRequest) -> Result<(), ApiError> {
+    async fn ask_standby(&self, address: &str, request: v1::PromoteRequest) -> ApiResult<()> {
         let answer = self.managers.at::<op::Promote>(address, request).await;
         answer.map(drop).map_err(|status| with_remedy(status, SEE_SITES))
     }
 
     /// Returns a backup of the cluster, in pieces, from a manager that has the most.
-    pub async fn backup(&self, caller: &Caller) -> Result<ReceivedStream<v1::BackupPiece>, ApiError> {
+    pub async fn backup(&self, caller: &Caller) -> ApiResult<ReceivedStream<v1::BackupPiece>> {
         let request = self.gate.admit::<op::Backup>(caller, v1::BackupRequest {}).await?;
         let managers = self.managers.status().await;
         let ranked = managers

@@ -11,7 +11,7 @@ use axum::response::{IntoResponse, IntoResponseParts, Response};
 use proto::{Precondition, UnmetCondition, v1};
 use serde::Serialize;
 
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 
 /// The position of a document that is not stored, such as the list of a department.
 const NOT_STORED: &str = "0.0";
@@ -23,7 +23,7 @@ pub struct Conditional(pub Precondition);
 /// A JSON response, with the revision for its ETag if the thing is stored.
 pub struct Tagged<T>(pub T, pub Option<String>);
 
-pub type TaggedReply<T> = Result<Tagged<T>, ApiError>;
+pub type TaggedReply<T> = ApiResult<Tagged<T>>;
 
 /// Returns the revision of a document; `None` if no document is stored.
 pub fn revision(document: &v1::Document) -> Option<String> {
@@ -32,7 +32,7 @@ pub fn revision(document: &v1::Document) -> Option<String> {
 }
 
 /// Compares a condition with the document that a change is made from.
-pub fn check(condition: &Precondition, present: &v1::Document) -> Result<(), ApiError> {
+pub fn check(condition: &Precondition, present: &v1::Document) -> ApiResult<()> {
     condition.check(revision(present)).map_err(|unmet| {
         ApiError::new(StatusCode::PRECONDITION_FAILED, unmet.reason("the document"), UnmetCondition::REMEDY)
     })

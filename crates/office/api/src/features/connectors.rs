@@ -5,7 +5,7 @@ use std::sync::Arc;
 use proto::{Precondition, op, v1};
 
 use crate::clients::caller::Caller;
-use crate::error::ApiError;
+use crate::error::ApiResult;
 use crate::gate::ApiGate;
 use crate::managers::ManagerClient;
 
@@ -16,7 +16,7 @@ pub struct ConnectorApi {
 
 impl ConnectorApi {
     /// Returns the connectors that the client may manage. The deliveries are those of all leaders.
-    pub async fn list(&self, caller: &Caller) -> Result<Vec<v1::Connector>, ApiError> {
+    pub async fn list(&self, caller: &Caller) -> ApiResult<Vec<v1::Connector>> {
         let request = self.gate.admit::<op::ListConnectors>(caller, Default::default()).await?;
         let found = self.managers.read::<op::ListConnectors>(request.clone());
         let (found, all) = tokio::join!(found, self.managers.each::<op::ListConnectors>(request));
@@ -39,18 +39,13 @@ impl ConnectorApi {
         name: &str,
         settings: String,
         condition: &Precondition,
-    ) -> Result<v1::Connector, ApiError> {
+    ) -> ApiResult<v1::Connector> {
         let request =
             v1::SetConnectorRequest { rights: None, name: name.to_owned(), settings: settings.into() };
         self.gate.call_if::<op::SetConnector>(caller, request, condition).await
     }
 
-    pub async fn remove(
-        &self,
-        caller: &Caller,
-        name: &str,
-        condition: &Precondition,
-    ) -> Result<(), ApiError> {
+    pub async fn remove(&self, caller: &Caller, name: &str, condition: &Precondition) -> ApiResult<()> {
         let request = v1::RemoveConnectorRequest { rights: None, name: name.to_owned() };
         self.gate.call_if::<op::RemoveConnector>(caller, request, condition).await.map(drop)
     }

@@ -15,7 +15,7 @@ use proto::v1::{self, PassKind};
 
 use crate::clients::caller::Caller;
 use crate::clients::tokens::{self, TOKEN_PREFIX, TokenId};
-use crate::error::ApiError;
+use crate::error::ApiResult;
 use crate::gate::ApiGate;
 use crate::managers::{ManagerClient, clock};
 
@@ -37,7 +37,7 @@ pub struct CredentialApi {
 
 impl CredentialApi {
     /// Returns the tokens that the caller's domains cover, oldest first.
-    pub async fn tokens(&self, caller: &Caller) -> Result<Vec<v1::Pass>, ApiError> {
+    pub async fn tokens(&self, caller: &Caller) -> ApiResult<Vec<v1::Pass>> {
         Ok(self.gate.call::<op::FindPasses>(caller, among(PassKind::Token, "")).await?.passes)
     }
 
@@ -46,7 +46,7 @@ impl CredentialApi {
         &self,
         caller: &Caller,
         credential: v1::Pass,
-    ) -> Result<(NewCredential, String), ApiError> {
+    ) -> ApiResult<(NewCredential, String)> {
         let v1::Pass { name, role, scope, ends, sees_colleagues, sees_notes, .. } = credential;
         let credential = v1::Pass {
             kind: PassKind::Token.into(),
@@ -70,7 +70,7 @@ impl CredentialApi {
     }
 
     /// Revokes the token with this id or name.
-    pub async fn revoke_token(&self, caller: &Caller, id: &str) -> Result<v1::Pass, ApiError> {
+    pub async fn revoke_token(&self, caller: &Caller, id: &str) -> ApiResult<v1::Pass> {
         let request = v1::RemovePassRequest { among: Some(among(PassKind::Token, "")), id: id.to_owned() };
         let request = self.gate.admit::<op::RemovePass>(caller, request).await?;
         self.remove_credential(caller, request.among.unwrap_or_default(), id).await
@@ -104,16 +104,12 @@ impl CredentialApi {
     }
 
     /// Makes an invitation, with which a person sets a password or binds an identity.
-    pub async fn invite(&self, caller: &Caller, address: &PresentityKey) -> Result<NewCredential, ApiError> {
+    pub async fn invite(&self, caller: &Caller, address: &PresentityKey) -> ApiResult<NewCredential> {
         self.store_with_secret(caller, invitation(address.as_str())).await
     }
 
     /// Returns the sessions of a person, oldest first, to an administrator or to that person.
-    pub async fn sessions(
-        &self,
-        caller: &Caller,
-        address: &PresentityKey,
-    ) -> Result<Vec<v1::Pass>, ApiError> {
+    pub async fn sessions(&self, caller: &Caller, address: &PresentityKey) -> ApiResult<Vec<v1::Pass>> {
         Ok(self.gate.call::<op::FindPasses>(caller, among(PassKind::Session, &address.uri())).await?.passes)
     }
 
@@ -123,7 +119,7 @@ impl CredentialApi {
         caller: &Caller,
         address: &PresentityKey,
         id: Option<&str>,
-    ) -> Result<Vec<v1::Pass>, ApiError> {
+    ) -> ApiResult<Vec<v1::Pass>> {
         let request = v1::RemovePassRequest {
             among: Some(among(PassKind::Session, &address.uri())),
             id: String::new(),
@@ -150,7 +146,7 @@ impl CredentialApi {
         caller: &Caller,
         rights: v1::ConnectorRights,
         credential: v1::Pass,
-    ) -> Result<v1::Pass, ApiError> {
+    ) -> ApiResult<v1::Pass> {
         let request = v1::AddPassRequest { rights: Some(rights), pass: Some(credential) };
         let added = self.managers.perform::<op::AddPass>(caller, request).await?;
         self.managers.reach(added.version).await;
@@ -163,7 +159,7 @@ impl CredentialApi {
         caller: &Caller,
         among: v1::FindPassesRequest,
         id: &str,
-    ) -> Result<v1::Pass, ApiError> {
+    ) -> ApiResult<v1::Pass> {
         let request = v1::RemovePassRequest { among: Some(among), id: id.to_owned() };
         let removed = self.managers.perform::<op::RemovePass>(caller, request).await?;
         self.managers.reach(removed.version).await;
@@ -171,15 +167,11 @@ impl CredentialApi {
     }
 
     /// Returns credentials to a caller whose rights were checked.
-    pub async fn credentials(&self, among: v1::FindPassesRequest) -> Result<Vec<v1::Pass>, ApiError> {
+    pub async fn credentials(&self, among: v1::FindPassesRequest) -> ApiResult<Vec<v1::Pass>> {
         Ok(self.managers.read::<op::FindPasses>(among).await?.passes)
     }
 
-    async fn store_with_secret(
-        &self,
-        caller: &Caller,
-        credential: v1::Pass,
-    ) -> Result<NewCredential, ApiError> {
+    async fn store_with_secret(&self, caller: &Caller, credential: v1::Pass) -> ApiResult<NewCredential> {
         let rights =
             self.gate.admit::<op::AddPass>(caller, Default::default()).await?.rights.unwrap_or_default();
         let NewCredential { credential, secret } = NewCredential::of(caller, credential);

@@ -12,7 +12,7 @@ use tonic::{Code, Status};
 use crate::clients::caller::Caller;
 use crate::clients::rights::Rights;
 use crate::clients::throttle::RequestKind;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::features::conditions;
 use crate::gate::ApiGate;
 use crate::gate::addresses::address;
@@ -34,17 +34,13 @@ impl DocumentApi {
         caller: &Caller,
         subject: &PresentityKey,
         kind: DocumentKind,
-    ) -> Result<v1::Document, ApiError> {
+    ) -> ApiResult<v1::Document> {
         let request = v1::GetDocumentRequest { presentity: address(subject), name: kind.name().to_owned() };
         self.gate.call::<op::GetDocument>(caller, request).await
     }
 
     /// Returns such a document to a caller whose rights were checked.
-    pub async fn stored(
-        &self,
-        subject: &PresentityKey,
-        kind: DocumentKind,
-    ) -> Result<v1::Document, ApiError> {
+    pub async fn stored(&self, subject: &PresentityKey, kind: DocumentKind) -> ApiResult<v1::Document> {
         let request = v1::GetDocumentRequest { presentity: address(subject), name: kind.name().to_owned() };
         Ok(self.managers.read::<op::GetDocument>(request).await?)
     }
@@ -55,7 +51,7 @@ impl DocumentApi {
         caller: &Caller,
         subject: &PresentityKey,
         request: v1::SetDocumentRequest,
-    ) -> Result<v1::Document, ApiError> {
+    ) -> ApiResult<v1::Document> {
         let request = v1::SetDocumentRequest { presentity: address(subject), ..request };
         let request = self.gate.admit::<op::SetDocument>(caller, request).await?;
         Ok(self.store(caller, request).await??)
@@ -63,7 +59,7 @@ impl DocumentApi {
 
     /// Refuses a caller who may not write the documents of an address, without counting a request. A door calls this before it reads a
     /// large body or asks billing about the content.
-    pub async fn check_writer(&self, caller: &Caller, subject: &PresentityKey) -> Result<(), ApiError> {
+    pub async fn check_writer(&self, caller: &Caller, subject: &PresentityKey) -> ApiResult<()> {
         self.gate.authorize(op::SetDocument::INFO.right, caller, subject).await.map(drop)
     }
 
@@ -116,19 +112,19 @@ impl DocumentApi {
         kind: DocumentKind,
         document: Bytes,
         condition: &Precondition,
-    ) -> Result<v1::Document, ApiError> {
+    ) -> ApiResult<v1::Document> {
         let replace =
             |present: &v1::Document| conditions::check(condition, present).map(|()| document.clone());
         self.change(caller, subject, kind, replace).await
     }
 
     /// Returns the addresses of the stored lists.
-    pub async fn lists(&self, caller: &Caller) -> Result<Vec<String>, ApiError> {
+    pub async fn lists(&self, caller: &Caller) -> ApiResult<Vec<String>> {
         Ok(self.gate.call::<op::FindLists>(caller, Default::default()).await?.addresses)
     }
 
     /// Refuses to make a list of an account's address, because its watchers would get the list instead of the user.
-    async fn check_no_account(&self, caller: &Caller, address: &PresentityKey) -> Result<(), ApiError> {
+    async fn check_no_account(&self, caller: &Caller, address: &PresentityKey) -> ApiResult<()> {
         // A user's rights cover only the user, also where billing knows no accounts.
         let is_user = matches!(caller.rights, Some(Rights::User(_) | Rights::Reception(_)));
         if is_user || self.gate.readers.resolve(RequestKind::Write, address).await?.is_account {
@@ -143,7 +139,7 @@ impl DocumentApi {
         &self,
         caller: &Caller,
         request: v1::SetDocumentRequest,
-    ) -> Result<Result<v1::Document, Status>, ApiError> {
+    ) -> ApiResult<Result<v1::Document, Status>> {
         if request.name == DocumentKind::List.name() && !request.document.is_empty() {
             self.check_no_account(caller, &self.gate.addresses.subject(&request.presentity)?).await?;
         }

@@ -7,7 +7,7 @@ use proto::{op, v1};
 use rpc::ReceivedStream;
 
 use crate::clients::caller::Caller;
-use crate::error::ApiError;
+use crate::error::ApiResult;
 use crate::gate::ApiGate;
 use crate::managers::ManagerClient;
 
@@ -22,7 +22,7 @@ impl HistoryApi {
         caller: &Caller,
         presentity: &PresentityKey,
         request: v1::HistoryRequest,
-    ) -> Result<v1::HistoryResponse, ApiError> {
+    ) -> ApiResult<v1::HistoryResponse> {
         let request = v1::HistoryRequest { presentity: presentity.uri(), ..request };
         let request = self.gate.admit::<op::History>(caller, request).await?;
         let found = self.managers.read::<op::History>(request.clone()).await?;
@@ -36,7 +36,7 @@ impl HistoryApi {
         Ok(best.unwrap_or_default())
     }
 
-    pub async fn delete(&self, caller: &Caller, presentity: &PresentityKey) -> Result<(), ApiError> {
+    pub async fn delete(&self, caller: &Caller, presentity: &PresentityKey) -> ApiResult<()> {
         let request = v1::DeleteHistoryRequest { presentity: presentity.uri() };
         self.gate.call::<op::DeleteHistory>(caller, request).await.map(drop)
     }
@@ -49,7 +49,7 @@ impl HistoryApi {
         domain: Option<&str>,
         from: u64,
         to: u64,
-    ) -> Result<(ReceivedStream<v1::ExportPiece>, bool), ApiError> {
+    ) -> ApiResult<(ReceivedStream<v1::ExportPiece>, bool)> {
         let request = self
             .gate
             .admit::<op::Export>(caller, v1::ExportRequest { domains: Vec::new(), from, to })

@@ -20,7 +20,7 @@ use tokio::time::timeout;
 use tonic::{Code, Status};
 
 use crate::clients::caller::Caller;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::gate::ApiGate;
 use crate::managers::ManagerClient;
 use crate::metrics::refused;
@@ -52,7 +52,7 @@ pub struct ImportApi {
 
 impl ImportApi {
     /// Imports from a source that the managers read: the accounts, a PBX, or the rows that wait.
-    pub async fn import_source(&self, caller: &Caller, query: &ImportQuery) -> Result<Import, ApiError> {
+    pub async fn import_source(&self, caller: &Caller, query: &ImportQuery) -> ApiResult<Import> {
         let mut request = choices::request(query)?;
         if query.source == Some(ImportOrigin::Pbx) && request.domain.is_empty() {
             request.domain = self.gate.addresses.only_domain(caller).ok_or_else(|| {
@@ -63,7 +63,7 @@ impl ImportApi {
     }
 
     /// Begins an import, and returns with its plan. Sets `rights` of the request.
-    pub async fn import(&self, caller: &Caller, request: v1::ImportRequest) -> Result<Import, ApiError> {
+    pub async fn import(&self, caller: &Caller, request: v1::ImportRequest) -> ApiResult<Import> {
         let request = self.gate.admit::<op::Import>(caller, request).await?;
         let planned = async {
             let mut pieces = self.managers.perform::<op::Import>(caller, request).await?;
@@ -128,18 +128,18 @@ impl Import {
     }
 
     /// Waits for progress, and returns the number of people stored so far; `None` at the end.
-    pub async fn progress(&mut self) -> Result<Option<u32>, ApiError> {
+    pub async fn progress(&mut self) -> ApiResult<Option<u32>> {
         let has_changed = self.progress.changed().await.is_ok();
         Ok(has_changed.then_some(self.stored()?))
     }
 
     /// Waits for the end, and returns the number of stored people.
-    pub async fn finish(&mut self) -> Result<u32, ApiError> {
+    pub async fn finish(&mut self) -> ApiResult<u32> {
         while self.progress().await?.is_some() {}
         self.stored()
     }
 
-    fn stored(&self) -> Result<u32, ApiError> {
+    fn stored(&self) -> ApiResult<u32> {
         let Progress { stored, failure } = &*self.progress.borrow();
         let Some(failure) = failure.clone() else { return Ok(*stored) };
         Err(interrupted(failure, &format!("after at least {stored} of {} people", self.changes)))

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use super::credentials::{CredentialApi, NewCredential, among, invitation};
 use crate::clients::caller::Caller;
 use crate::clients::throttle::RequestKind;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::gate::of_domain;
 use crate::managers::readers::CONCURRENT;
 
@@ -44,16 +44,12 @@ pub struct Invitees {
 
 impl CredentialApi {
     /// Returns whom [`Self::invite_all`] chooses from.
-    pub async fn invitees(&self, caller: &Caller, wanted: &NewInvitations) -> Result<Invitees, ApiError> {
+    pub async fn invitees(&self, caller: &Caller, wanted: &NewInvitations) -> ApiResult<Invitees> {
         let admitted = self.gate.admit::<op::FindPasses>(caller, among(PassKind::Invitation, "")).await?;
         self.find_invitees(&admitted.rights.unwrap_or_default(), wanted).await
     }
 
-    pub async fn invite_all(
-        &self,
-        caller: &Caller,
-        wanted: &NewInvitations,
-    ) -> Result<MadeInvitations, ApiError> {
+    pub async fn invite_all(&self, caller: &Caller, wanted: &NewInvitations) -> ApiResult<MadeInvitations> {
         let rights = self
             .gate
             .admit::<op::AddInvitations>(caller, Default::default())
@@ -159,7 +155,7 @@ impl CredentialApi {
         &self,
         rights: &v1::ConnectorRights,
         wanted: &NewInvitations,
-    ) -> Result<Invitees, ApiError> {
+    ) -> ApiResult<Invitees> {
         let (scope, requires_issuer) = self.scope_of(rights, &wanted.domain.trim().to_lowercase()).await?;
         let open = self.credentials(v1::FindPassesRequest {
             rights: Some(scope.clone()),
@@ -205,7 +201,7 @@ impl CredentialApi {
         &self,
         rights: &v1::ConnectorRights,
         domain: &str,
-    ) -> Result<(v1::ConnectorRights, bool), ApiError> {
+    ) -> ApiResult<(v1::ConnectorRights, bool)> {
         let scope = if domain.is_empty() { rights.clone() } else { of_domain(domain) };
         let mut tenants = Vec::new();
         if domain.is_empty() || catalogue::covers(rights, domain) {
@@ -228,7 +224,7 @@ impl CredentialApi {
         rights: &v1::ConnectorRights,
         batch: &[v1::Person],
         base_url: &str,
-    ) -> Result<(u64, Vec<MadeInvitation>), ApiError> {
+    ) -> ApiResult<(u64, Vec<MadeInvitation>)> {
         let mut request = v1::AddInvitationsRequest { rights: Some(rights.clone()), invitations: Vec::new() };
         let mut secrets = BTreeMap::new();
         for person in batch {
@@ -259,7 +255,7 @@ fn is_active(person: &v1::Person) -> bool {
     person.erasure == 0 && !person.is_missing && !catalogue::is_blocked(person)
 }
 
-fn checked_base_url(typed: &str) -> Result<&str, ApiError> {
+fn checked_base_url(typed: &str) -> ApiResult<&str> {
     let url = typed.trim().trim_end_matches('/');
     let has_scheme = url.starts_with("https://") || url.starts_with("http://");
     if !has_scheme

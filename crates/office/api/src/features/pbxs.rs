@@ -7,7 +7,7 @@ use proto::{Precondition, op, v1};
 use tonic::Code;
 
 use crate::clients::caller::Caller;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::gate::ApiGate;
 use crate::managers::ManagerClient;
 
@@ -18,13 +18,13 @@ pub struct PbxApi {
 
 impl PbxApi {
     /// Returns the PBXs that the client may manage, of one domain or of all. The states are those of all leaders.
-    pub async fn list(&self, caller: &Caller, domain: &str) -> Result<v1::PbxList, ApiError> {
+    pub async fn list(&self, caller: &Caller, domain: &str) -> ApiResult<v1::PbxList> {
         let request = v1::ListPbxsRequest { rights: None, domain: domain.to_owned(), wants_unvouched: false };
         self.with_states(self.gate.admit::<op::ListPbxs>(caller, request).await?).await
     }
 
     /// The same without the gate, for a decision of this server. No client may get the result.
-    pub async fn with_states(&self, request: v1::ListPbxsRequest) -> Result<v1::PbxList, ApiError> {
+    pub async fn with_states(&self, request: v1::ListPbxsRequest) -> ApiResult<v1::PbxList> {
         let found = self.managers.read::<op::ListPbxs>(request.clone());
         // One manager searches all groups for unvouched users.
         let request = v1::ListPbxsRequest { wants_unvouched: false, ..request };
@@ -52,18 +52,13 @@ impl PbxApi {
         domain: &str,
         settings: String,
         condition: &Precondition,
-    ) -> Result<v1::Pbx, ApiError> {
+    ) -> ApiResult<v1::Pbx> {
         let request =
             v1::SetPbxRequest { rights: None, domain: domain.to_owned(), settings: settings.into() };
         self.gate.call_if::<op::SetPbx>(caller, request, condition).await
     }
 
-    pub async fn remove(
-        &self,
-        caller: &Caller,
-        domain: &str,
-        condition: &Precondition,
-    ) -> Result<(), ApiError> {
+    pub async fn remove(&self, caller: &Caller, domain: &str, condition: &Precondition) -> ApiResult<()> {
         let request = v1::RemovePbxRequest { rights: None, domain: domain.to_owned() };
         self.gate.call_if::<op::RemovePbx>(caller, request, condition).await.map(drop)
     }
@@ -74,7 +69,7 @@ impl PbxApi {
         caller: &Caller,
         domain: &str,
         settings: Option<String>,
-    ) -> Result<v1::PbxCheck, ApiError> {
+    ) -> ApiResult<v1::PbxCheck> {
         let settings = settings.unwrap_or_default().into();
         let request = v1::CheckPbxRequest { rights: None, domain: domain.to_owned(), settings };
         self.gate.call::<op::CheckPbx>(caller, request).await
@@ -87,7 +82,7 @@ impl PbxApi {
         user: &PresentityKey,
         number: String,
         is_pickup: bool,
-    ) -> Result<(), ApiError> {
+    ) -> ApiResult<()> {
         let request = v1::StartCallRequest { user: user.uri(), number, is_pickup };
         let request = self.gate.admit::<op::StartCall>(caller, request).await?;
         let started = self.managers.perform::<op::StartCall>(caller, request).await;

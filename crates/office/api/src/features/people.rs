@@ -13,7 +13,7 @@ use tonic::Code;
 use crate::clients::caller::Caller;
 use crate::clients::rights::Rights;
 use crate::clients::throttle::RequestKind;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::features::credentials::CredentialApi;
 use crate::features::documents::DocumentApi;
 use crate::gate::checks::check_search;
@@ -53,11 +53,7 @@ pub struct PeopleApi {
 impl PeopleApi {
     /// Returns a page of people. Sets `rights` and `reader` of the request. Users, reception and screens get the people whom they may find,
     /// with their names, departments and addresses only.
-    pub async fn find(
-        &self,
-        caller: &Caller,
-        request: v1::FindPeopleRequest,
-    ) -> Result<v1::FoundPeople, ApiError> {
+    pub async fn find(&self, caller: &Caller, request: v1::FindPeopleRequest) -> ApiResult<v1::FoundPeople> {
         let mut request = self.gate.admit::<op::FindPeople>(caller, request).await?;
         check_search(&request.search)?;
         if let Some(Rights::User(user)) = &caller.rights {
@@ -99,7 +95,7 @@ impl PeopleApi {
     }
 
     /// Returns the address that a user, a number or the name of a person means.
-    pub async fn find_name(&self, caller: &Caller, name: &str) -> Result<PresentityKey, ApiError> {
+    pub async fn find_name(&self, caller: &Caller, name: &str) -> ApiResult<PresentityKey> {
         let request = v1::FindNameRequest { rights: None, name: name.to_owned() };
         let request = self.gate.admit::<op::FindName>(caller, request).await?;
         check_search(name)?;
@@ -137,7 +133,7 @@ impl PeopleApi {
     }
 
     /// Returns a person with phones and kept messages, to an administrator or to that person.
-    pub async fn get(&self, caller: &Caller, address: &PresentityKey) -> Result<v1::PersonDetails, ApiError> {
+    pub async fn get(&self, caller: &Caller, address: &PresentityKey) -> ApiResult<v1::PersonDetails> {
         let request = v1::GetPersonRequest { rights: None, address: address.uri() };
         let request = self.gate.admit::<op::GetPerson>(caller, request).await?;
         self.stored_person(request.rights.unwrap_or_default(), &request.address).await
@@ -156,7 +152,7 @@ impl PeopleApi {
         fields: v1::PersonFields,
         is_new: bool,
         condition: &Precondition,
-    ) -> Result<v1::PersonChanged, ApiError> {
+    ) -> ApiResult<v1::PersonChanged> {
         let request = v1::SetPersonRequest { rights: None, fields: Some(fields.clone()), is_new };
         let request = self.gate.admit::<op::SetPerson>(caller, request).await?;
         let is_demoted = fields
@@ -198,7 +194,7 @@ impl PeopleApi {
         address: &PresentityKey,
         extension: http_api::json::NewExtension,
         condition: &Precondition,
-    ) -> Result<v1::PersonChanged, ApiError> {
+    ) -> ApiResult<v1::PersonChanged> {
         let to = match sheets::typed_extension(&extension.to) {
             Ok(to) => to,
             Err(_) if extension.swap => self.find_name(caller, &extension.to).await?.to_string(),
@@ -222,7 +218,7 @@ impl PeopleApi {
         address: &PresentityKey,
         merge: http_api::json::MergeWith,
         condition: &Precondition,
-    ) -> Result<v1::PeopleMerged, ApiError> {
+    ) -> ApiResult<v1::PeopleMerged> {
         let other = match sheets::typed_extension(&merge.with) {
             Ok(other) if other.contains('@') => other,
             Ok(user) => format!("{user}@{}", address.domain()),
@@ -241,7 +237,7 @@ impl PeopleApi {
         caller: &Caller,
         address: &PresentityKey,
         condition: &Precondition,
-    ) -> Result<Erasure, ApiError> {
+    ) -> ApiResult<Erasure> {
         let request = v1::GetPersonRequest { rights: None, address: address.uri() };
         let request = self.gate.admit::<op::ErasePerson>(caller, request).await?;
         let erasure = conditional(request.clone(), condition);
@@ -285,7 +281,7 @@ impl PeopleApi {
         &self,
         rights: v1::ConnectorRights,
         address: &str,
-    ) -> Result<v1::PersonDetails, ApiError> {
+    ) -> ApiResult<v1::PersonDetails> {
         let request = v1::GetPersonRequest { rights: Some(rights.clone()), address: address.to_owned() };
         let details = self.managers.read::<op::GetPerson>(request).await?;
         // An operator can give a person an alias in another tenant.

@@ -10,7 +10,7 @@ use tonic::metadata::MetadataValue;
 use crate::clients::caller::{Caller, Door};
 use crate::clients::rights::Rights;
 use crate::clients::throttle::RequestKind;
-use crate::error::ApiError;
+use crate::error::ApiResult;
 use crate::gate::ApiGate;
 use crate::gate::checks::{calling_party, check_note, check_publication, check_source};
 use crate::managers::ManagerClient;
@@ -27,7 +27,7 @@ impl StatusApi {
         caller: &Caller,
         presentity: &PresentityKey,
         consistent: bool,
-    ) -> Result<v1::PresentityState, ApiError> {
+    ) -> ApiResult<v1::PresentityState> {
         let mut state = if caller.reads_views_of(std::slice::from_ref(presentity)) {
             self.gate.count(RequestKind::Read, caller)?;
             self.gate.view(RequestKind::Read, caller, presentity).await?.1
@@ -44,7 +44,7 @@ impl StatusApi {
         &self,
         caller: &Caller,
         presentity: &PresentityKey,
-    ) -> Result<v1::WatchersResponse, ApiError> {
+    ) -> ApiResult<v1::WatchersResponse> {
         let request = v1::WatchersRequest { presentity: presentity.uri(), followers_only: false };
         let request = self.gate.admit::<op::Watchers>(caller, request).await?;
         let found = self.managers.read::<op::Watchers>(request.clone());
@@ -61,7 +61,7 @@ impl StatusApi {
         &self,
         caller: &Caller,
         user: &PresentityKey,
-    ) -> Result<v1::SubscriptionsResponse, ApiError> {
+    ) -> ApiResult<v1::SubscriptionsResponse> {
         self.gate.admit::<op::Subscriptions>(caller, Default::default()).await?;
         // The caller is an administrator, but perhaps of another tenant.
         let user = self.gate.authorize(Right::ReadPrivate, caller, user).await?;
@@ -83,7 +83,7 @@ impl StatusApi {
         &self,
         caller: &Caller,
         presentity: &PresentityKey,
-    ) -> Result<v1::SourcesResponse, ApiError> {
+    ) -> ApiResult<v1::SourcesResponse> {
         self.read_sources(caller, presentity, false).await
     }
 
@@ -92,7 +92,7 @@ impl StatusApi {
         caller: &Caller,
         presentity: &PresentityKey,
         consistent: bool,
-    ) -> Result<v1::SourcesResponse, ApiError> {
+    ) -> ApiResult<v1::SourcesResponse> {
         let request = v1::SourcesRequest { presentity: presentity.uri(), consistent };
         self.gate.call::<op::Sources>(caller, request).await
     }
@@ -103,11 +103,7 @@ impl StatusApi {
     }
 
     /// Returns the names of the sources for a caller who chooses the status. Reception may choose a status, but may not read the sources.
-    pub async fn source_names(
-        &self,
-        caller: &Caller,
-        presentity: &PresentityKey,
-    ) -> Result<Vec<String>, ApiError> {
+    pub async fn source_names(&self, caller: &Caller, presentity: &PresentityKey) -> ApiResult<Vec<String>> {
         self.gate.count(RequestKind::Write, caller)?;
         let main = self.gate.authorize(Right::SetStatus, caller, presentity).await?;
         let request = v1::SourcesRequest { presentity: main.uri(), consistent: false };
@@ -120,7 +116,7 @@ impl StatusApi {
         caller: &Caller,
         presentity: &PresentityKey,
         request: v1::PublishRequest,
-    ) -> Result<v1::PublishResponse, ApiError> {
+    ) -> ApiResult<v1::PublishResponse> {
         let request = v1::PublishRequest { presentity: presentity.uri(), ..request };
         let request = self.gate.admit::<op::Publish>(caller, request).await?;
         check_source(&request.source)?;
@@ -133,7 +129,7 @@ impl StatusApi {
         caller: &Caller,
         presentity: &PresentityKey,
         source: &str,
-    ) -> Result<v1::PublishResponse, ApiError> {
+    ) -> ApiResult<v1::PublishResponse> {
         let request =
             v1::RemoveRequest { presentity: presentity.uri(), source: source.to_owned(), credentials: None };
         let request = self.gate.admit::<op::Remove>(caller, request).await?;
@@ -148,7 +144,7 @@ impl StatusApi {
         watcher: &PresentityKey,
         presentity: &PresentityKey,
         event: &str,
-    ) -> Result<v1::Explanation, ApiError> {
+    ) -> ApiResult<v1::Explanation> {
         let request = v1::ExplainRequest {
             watcher: watcher.uri(),
             presentity: presentity.uri(),
@@ -186,7 +182,7 @@ impl StatusApi {
         caller: &Caller,
         called: &PresentityKey,
         calling: String,
-    ) -> Result<v1::CallDecision, ApiError> {
+    ) -> ApiResult<v1::CallDecision> {
         let request =
             v1::DecideRequest { called: called.uri(), caller: calling_party(calling, called.domain()) };
         let mut request = tonic::Request::new(self.gate.admit::<op::Decide>(caller, request).await?);
@@ -203,7 +199,7 @@ impl StatusApi {
         caller: &Caller,
         account: &PresentityKey,
         request: v1::DialRequest,
-    ) -> Result<v1::DialResponse, ApiError> {
+    ) -> ApiResult<v1::DialResponse> {
         let request = v1::DialRequest { account: account.uri(), ..request };
         let request = self.gate.admit::<op::Dial>(caller, request).await?;
         check_note(&request.note)?;

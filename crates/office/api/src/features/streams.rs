@@ -6,7 +6,7 @@ use std::time::Duration;
 use placement::PresentityKey;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::managers::readers::Recent;
 use crate::metrics;
 
@@ -34,14 +34,14 @@ impl SharedByStreams {
         }
     }
 
-    pub fn admit_board(&self) -> Result<OwnedSemaphorePermit, ApiError> {
+    pub fn admit_board(&self) -> ApiResult<OwnedSemaphorePermit> {
         self.boards.clone().try_acquire_owned().map_err(|_| {
             metrics::refused("boards");
             ApiError::busy(reasons::live_pages(), "use another server")
         })
     }
 
-    pub fn admit_documents(&self, count: usize) -> Result<DocumentsPermit, ApiError> {
+    pub fn admit_documents(&self, count: usize) -> ApiResult<DocumentsPermit> {
         let count = u32::try_from(count).unwrap_or(u32::MAX);
         let permit = self.documents.clone().try_acquire_many_owned(count).map_err(|_| {
             let hint = "close unused streams, or use another server";

@@ -6,7 +6,7 @@ use http_api::json;
 use proto::{SupportReporter, op, v1};
 
 use crate::clients::caller::Caller;
-use crate::error::ApiError;
+use crate::error::ApiResult;
 use crate::gate::ApiGate;
 use crate::managers::ManagerClient;
 
@@ -18,7 +18,7 @@ pub struct SupportApi {
 
 impl SupportApi {
     /// Succeeds also if no manager answers.
-    pub async fn collect(&self, caller: &Caller) -> Result<json::SupportArchive, ApiError> {
+    pub async fn collect(&self, caller: &Caller) -> ApiResult<json::SupportArchive> {
         let request = self.gate.admit::<op::CollectReports>(caller, v1::CollectReportsRequest {}).await?;
         let reports = self.reporter.iter().map(|report| report()).collect();
         let own = v1::CollectedReports { reports, ..v1::CollectedReports::default() };

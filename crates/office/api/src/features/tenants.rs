@@ -8,7 +8,7 @@ use rpc::ReceivedStream;
 
 use super::issuers;
 use crate::clients::caller::Caller;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::gate::ApiGate;
 use crate::managers::ManagerClient;
 
@@ -21,7 +21,7 @@ pub struct TenantApi {
 }
 
 impl TenantApi {
-    pub async fn list(&self, caller: &Caller) -> Result<Vec<v1::ShownTenant>, ApiError> {
+    pub async fn list(&self, caller: &Caller) -> ApiResult<Vec<v1::ShownTenant>> {
         let mut tenants = self.gate.call::<op::FindTenants>(caller, Default::default()).await?.tenants;
         issuers::add_health(&self.managers, &mut tenants).await;
         Ok(tenants)
@@ -33,7 +33,7 @@ impl TenantApi {
         caller: &Caller,
         request: v1::SetTenantRequest,
         condition: &Precondition,
-    ) -> Result<(), ApiError> {
+    ) -> ApiResult<()> {
         let sets_standing = request.standing.is_some();
         let with_issuer = request.issuer.is_some().then(|| request.name.trim().to_owned());
 
@@ -56,7 +56,7 @@ impl TenantApi {
         name: &str,
         confirmation: &str,
         condition: &Precondition,
-    ) -> Result<(), ApiError> {
+    ) -> ApiResult<()> {
         self.gate.access.check::<op::SetTenant>(caller)?;
         if confirmation.trim() != name.trim() {
             return Err(ApiError::bad_request(
@@ -73,7 +73,7 @@ impl TenantApi {
         &self,
         caller: &Caller,
         request: v1::UsageRequest,
-    ) -> Result<ReceivedStream<v1::UsageDay>, ApiError> {
+    ) -> ApiResult<ReceivedStream<v1::UsageDay>> {
         let mut request = self.gate.admit::<op::GetUsage>(caller, request).await?;
         if let Some(tenant) = &caller.tenant {
             if !["", tenant.name.as_str()].contains(&request.tenant.trim()) {
@@ -86,7 +86,7 @@ impl TenantApi {
     }
 
     /// Returns all days or an error, because a part of them would make a wrong invoice.
-    pub async fn usage(&self, caller: &Caller, request: v1::UsageRequest) -> Result<UsageReport, ApiError> {
+    pub async fn usage(&self, caller: &Caller, request: v1::UsageRequest) -> ApiResult<UsageReport> {
         let mut days = self.usage_days(caller, request).await?;
         let mut report = UsageReport::default();
         while let Some(day) = days.message().await? {

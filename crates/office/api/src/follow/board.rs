@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use super::feed::{Feed, IfUnavailable, Outage, TileAccess};
 use crate::clients::caller::Caller;
 use crate::clients::rights::Rights;
-use crate::error::ApiError;
+use crate::error::ApiResult;
 use crate::service::ApiService;
 
 pub struct StatusBoard {
@@ -54,7 +54,7 @@ impl StatusBoard {
         service: &ApiService,
         caller: &Caller,
         people: Arc<[PresentityKey]>,
-    ) -> Result<StatusBoard, ApiError> {
+    ) -> ApiResult<StatusBoard> {
         let sight = Sight::of_caller(service, caller, &people).await?;
         let feed =
             Feed::open(service.managers.clone(), request(caller, &people), IfUnavailable::Refuse).await?;
@@ -69,7 +69,7 @@ impl StatusBoard {
         service: &ApiService,
         caller: &Caller,
         people: Arc<[PresentityKey]>,
-    ) -> Result<StatusBoard, ApiError> {
+    ) -> ApiResult<StatusBoard> {
         let sight = Sight::of_caller(service, caller, &people).await?;
         let feed = Feed::start(service.managers.clone(), request(caller, &people));
         let mut board = StatusBoard::new(caller, people, sight, feed);
@@ -123,11 +123,7 @@ fn request(caller: &Caller, people: &[PresentityKey]) -> v1::FollowBoardRequest 
 }
 
 impl Sight {
-    async fn of_caller(
-        service: &ApiService,
-        caller: &Caller,
-        people: &[PresentityKey],
-    ) -> Result<Sight, ApiError> {
+    async fn of_caller(service: &ApiService, caller: &Caller, people: &[PresentityKey]) -> ApiResult<Sight> {
         match &caller.rights {
             Some(Rights::User(user)) if caller.sees_only_itself() => {
                 for person in people {

@@ -14,7 +14,7 @@ use proto::v1;
 use super::feed::{Feed, IfUnavailable};
 use super::recheck::Rechecks;
 use super::selection::refuse_list;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::gate::Grant;
 use crate::service::ApiService;
 
@@ -23,7 +23,7 @@ type PlacedState = (usize, Option<v1::PresentityState>);
 
 struct LiveDocuments {
     states: BoxStream<'static, PlacedState>,
-    checks: Rechecks<Result<(), ApiError>>,
+    checks: Rechecks<ApiResult<()>>,
 }
 
 /// Follows each presentity after its position. Returns the states, each with the index of its presentity. The stream has an error when
@@ -33,7 +33,7 @@ pub async fn follow(
     grant: Grant,
     after: Vec<Option<Position>>,
     if_unavailable: IfUnavailable,
-) -> Result<BoxStream<'static, Result<PlacedState, ApiError>>, ApiError> {
+) -> ApiResult<BoxStream<'static, ApiResult<PlacedState>>> {
     let permit = service.streams.admit_documents(grant.users.len())?;
     try_join_all(grant.users.iter().map(|owner| refuse_list(service, owner))).await?;
     let request = v1::FollowBoardRequest {
@@ -65,7 +65,7 @@ pub async fn follow(
 }
 
 impl LiveDocuments {
-    async fn next(&mut self) -> Result<PlacedState, ApiError> {
+    async fn next(&mut self) -> ApiResult<PlacedState> {
         loop {
             tokio::select! {
                 biased;
@@ -79,7 +79,7 @@ impl LiveDocuments {
     }
 }
 
-async fn next_check(service: &ApiService, grant: &Grant) -> Result<(), ApiError> {
+async fn next_check(service: &ApiService, grant: &Grant) -> ApiResult<()> {
     let Some(checked) = service.closing.run_until_cancelled(service.gate.recheck(grant)).await else {
         return Err(ApiError::busy("this process stops", reasons::resume_stream()));
     };

@@ -21,7 +21,7 @@ use super::board::{SeenPerson, StatusBoard};
 use crate::clients::caller::Caller;
 use crate::clients::rights::Rights;
 use crate::clients::throttle::RequestKind;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::managers::readers::CONCURRENT;
 use crate::metrics;
 use crate::service::ApiService;
@@ -70,7 +70,7 @@ type Entries = Arc<[PresentityKey]>;
 impl PeopleSelector<'_> {
     /// Counts a request, and finds the people behind its texts with the newest entries of its lists. Without texts a user gets its own
     /// lists. Refuses a text that means no person, such as a pattern or a domain.
-    pub async fn select(&self, texts: &[&str], if_unknown: IfUnknown) -> Result<SelectedPeople, ApiError> {
+    pub async fn select(&self, texts: &[&str], if_unknown: IfUnknown) -> ApiResult<SelectedPeople> {
         for list in texts.iter().filter_map(|text| self.service.addresses.user_for(self.caller, text).ok()) {
             self.service.streams.lists.forget(&list);
         }
@@ -79,7 +79,7 @@ impl PeopleSelector<'_> {
     }
 
     /// The same without that refusal, which depends on billing: the stream of an open page continues while billing is down.
-    pub async fn select_again(&self, texts: &[&str]) -> Result<SelectedPeople, ApiError> {
+    pub async fn select_again(&self, texts: &[&str]) -> ApiResult<SelectedPeople> {
         Ok(self.interpret(texts, IfUnknown::Show).await?.0)
     }
 
@@ -97,7 +97,7 @@ impl PeopleSelector<'_> {
 
     /// Reads the lists of a selection again. A list that is gone has no people. Fails while a list cannot be read, so that a stream
     /// keeps the people of that list.
-    pub async fn renew(&self, former: &SelectedPeople) -> Result<SelectedPeople, ApiError> {
+    pub async fn renew(&self, former: &SelectedPeople) -> ApiResult<SelectedPeople> {
         let selected = self.collect(former.named.clone(), &former.lists).await?;
         if selected.unread.iter().any(|address| former.expanded.contains(address)) {
             return Err(lists_unavailable());
@@ -106,7 +106,7 @@ impl PeopleSelector<'_> {
     }
 
     /// Refuses a named list that was not replaced by its people, and so would appear as a person who is offline.
-    pub async fn check_lists(&self, selected: &SelectedPeople, board: &StatusBoard) -> Result<(), ApiError> {
+    pub async fn check_lists(&self, selected: &SelectedPeople, board: &StatusBoard) -> ApiResult<()> {
         let is_shown = |address: &&PresentityKey| {
             selected
                 .places
@@ -139,7 +139,7 @@ impl PeopleSelector<'_> {
         &self,
         texts: &[&str],
         if_unknown: IfUnknown,
-    ) -> Result<(SelectedPeople, Option<ApiError>), ApiError> {
+    ) -> ApiResult<(SelectedPeople, Option<ApiError>)> {
         self.service.gate.count(RequestKind::Read, self.caller)?;
         let names: Vec<_> =
             texts.iter().flat_map(|text| numbers_of(text, self.max + 1)).take(self.max + 1).collect();
@@ -193,7 +193,7 @@ impl PeopleSelector<'_> {
         word: &str,
         literal: &PresentityKey,
         if_unknown: IfUnknown,
-    ) -> Result<PresentityKey, ApiError> {
+    ) -> ApiResult<PresentityKey> {
         let PeopleSelector { service, caller, .. } = self;
         let billing = timeout(LOOKUP_TIMEOUT, service.readers.resolve(RequestKind::Read, literal)).await;
         let billing = billing.ok().and_then(Result::ok);
@@ -269,7 +269,7 @@ impl PeopleSelector<'_> {
         &self,
         mut addresses: Vec<PresentityKey>,
         known_lists: &[PresentityKey],
-    ) -> Result<SelectedPeople, ApiError> {
+    ) -> ApiResult<SelectedPeople> {
         let mut selected = SelectedPeople { named: addresses.clone(), ..SelectedPeople::default() };
         self.add_own_lists(&mut selected).await?;
         addresses.retain(|address| {
@@ -293,7 +293,7 @@ impl PeopleSelector<'_> {
     }
 
     /// Adds the named lists that the user's clients have stored; all of them if nothing is named.
-    async fn add_own_lists(&self, selected: &mut SelectedPeople) -> Result<(), ApiError> {
+    async fn add_own_lists(&self, selected: &mut SelectedPeople) -> ApiResult<()> {
         let Some(user) = self.caller.own_address() else { return Ok(()) };
         let stored = self.service.documents.get(self.caller, user, DocumentKind::OwnLists).await?.document;
         for list in parse_own(&stored).map_err(unreadable)? {
@@ -315,7 +315,7 @@ impl PeopleSelector<'_> {
         &self,
         named: &[PresentityKey],
         unread: &mut Vec<PresentityKey>,
-    ) -> Result<HashMap<PresentityKey, Entries>, ApiError> {
+    ) -> ApiResult<HashMap<PresentityKey, Entries>> {
         let mut lists = HashMap::new();
         let mut met = HashSet::new();
         let mut level = named.to_vec();
@@ -382,7 +382,7 @@ impl PeopleSelector<'_> {
     }
 
     /// Returns `None` if the address is no list.
-    async fn entries(&self, address: &PresentityKey) -> Result<Option<Entries>, ApiError> {
+    async fn entries(&self, address: &PresentityKey) -> ApiResult<Option<Entries>> {
         let read = async {
             self.service.gate.count(RequestKind::Read, self.caller)?;
             let document = self.service.documents.stored(address, DocumentKind::List).await?.document;
@@ -409,7 +409,7 @@ impl SelectedPeople {
 
     /// Refuses a board that could show a list as a person who is offline. An address in a group without a majority is shown as
     /// unavailable, which is true of a list too, so it does not take the other people off the board.
-    pub fn check_unread(&self, board: &StatusBoard) -> Result<(), ApiError> {
+    pub fn check_unread(&self, board: &StatusBoard) -> ApiResult<()> {
         let mut places = self.unread.iter().filter_map(|address| self.places.get(address));
         if places.any(|place| board.seen[*place] != SeenPerson::Unavailable) {
             return Err(lists_unavailable());
@@ -450,7 +450,7 @@ impl SelectedPeople {
 }
 
 /// Refuses a list in a stream of single presentities, where it would be a person who is always offline. The rights were checked.
-pub async fn refuse_list(service: &ApiService, address: &PresentityKey) -> Result<(), ApiError> {
+pub async fn refuse_list(service: &ApiService, address: &PresentityKey) -> ApiResult<()> {
     let is_list = async {
         if service.readers.resolve(RequestKind::Read, address).await.ok()?.is_account {
             return Some(false);
@@ -495,7 +495,7 @@ fn is_address(text: &str) -> bool {
 }
 
 /// Refuses a word whose form shows that it is not the user of an address.
-fn check_form(word: &str, literal: &PresentityKey) -> Result<(), ApiError> {
+fn check_form(word: &str, literal: &PresentityKey) -> ApiResult<()> {
     if catalogue::is_list_name(word) {
         return Err(BadInput::new(word, reasons::no_people(), reasons::name_department()).into());
     }

@@ -17,7 +17,7 @@ use super::recheck::Rechecks;
 use super::selection::{IfUnknown, PeopleSelector, SelectedPeople};
 use crate::clients::caller::Caller;
 use crate::clients::rights::Rights;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::managers::readers::RECHECK;
 use crate::service::ApiService;
 
@@ -45,16 +45,12 @@ struct Checks {
 
 struct Live {
     states: States,
-    checks: Rechecks<Result<Option<States>, ApiError>>,
+    checks: Rechecks<ApiResult<Option<States>>>,
     /// Whether the board had no manager at the last check.
     had_outage: bool,
 }
 
-pub async fn read(
-    service: &ApiService,
-    caller: &Caller,
-    of: &[String],
-) -> Result<v1::PersonStates, ApiError> {
+pub async fn read(service: &ApiService, caller: &Caller, of: &[String]) -> ApiResult<v1::PersonStates> {
     let selected = select(service, caller, of).await?;
     Ok(States::open(service, caller, &selected).await?.all())
 }
@@ -65,7 +61,7 @@ pub async fn follow(
     service: Arc<ApiService>,
     caller: Caller,
     of: &[String],
-) -> Result<BoxStream<'static, Result<v1::PersonStates, ApiError>>, ApiError> {
+) -> ApiResult<BoxStream<'static, ApiResult<v1::PersonStates>>> {
     let selected = select(&service, &caller, of).await?;
     let permit = service.streams.admit_board()?;
     let mut states = States::open(&service, &caller, &selected).await?;
@@ -78,7 +74,7 @@ pub async fn follow(
     Ok(stream::iter([Ok(first)]).chain(later).boxed())
 }
 
-async fn select(service: &ApiService, caller: &Caller, of: &[String]) -> Result<SelectedPeople, ApiError> {
+async fn select(service: &ApiService, caller: &Caller, of: &[String]) -> ApiResult<SelectedPeople> {
     service.gate.access.check::<op::GetStates>(caller)?;
     if of.is_empty() {
         return Err(ApiError::bad_request(
@@ -91,7 +87,7 @@ async fn select(service: &ApiService, caller: &Caller, of: &[String]) -> Result<
 }
 
 impl Live {
-    async fn next(&mut self) -> Result<v1::PersonStates, ApiError> {
+    async fn next(&mut self) -> ApiResult<v1::PersonStates> {
         loop {
             let (checked, changed) = tokio::select! {
                 biased;
@@ -112,7 +108,7 @@ impl Live {
     }
 
     /// A failover takes less time than lies between two checks. After a longer outage the client would take old states for current.
-    fn check_outage(&mut self) -> Result<(), ApiError> {
+    fn check_outage(&mut self) -> ApiResult<()> {
         let has_outage = self.states.board.outage().is_some();
         if has_outage && self.had_outage {
             return Err(ApiError::busy("no manager sends the states", reasons::reopen_stream()));
@@ -124,7 +120,7 @@ impl Live {
 
 impl Checks {
     /// Waits for the next check. Returns a new board if the lists have other people.
-    async fn next(&mut self) -> Result<Option<States>, ApiError> {
+    async fn next(&mut self) -> ApiResult<Option<States>> {
         if self.service.closing.run_until_cancelled(sleep(RECHECK)).await.is_none() {
             return Err(ApiError::busy("this process stops", reasons::reopen_stream()));
         }
@@ -140,7 +136,7 @@ impl Checks {
         }
     }
 
-    async fn check(&mut self) -> Result<Option<States>, ApiError> {
+    async fn check(&mut self) -> ApiResult<Option<States>> {
         let service = &*self.service;
         let caller = &service.gate.identify_again(&self.caller).await?;
         if caller.rights != self.caller.rights {
@@ -171,11 +167,7 @@ impl Checks {
 }
 
 impl States {
-    async fn open(
-        service: &ApiService,
-        caller: &Caller,
-        selected: &SelectedPeople,
-    ) -> Result<States, ApiError> {
+    async fn open(service: &ApiService, caller: &Caller, selected: &SelectedPeople) -> ApiResult<States> {
         let board = StatusBoard::open(service, caller, selected.people.as_slice().into()).await?;
         selected.check_unread(&board)?;
         PeopleSelector { service, caller, max: MAX_PEOPLE }.check_lists(selected, &board).await?;

@@ -4,7 +4,7 @@ use placement::PresentityKey;
 
 use crate::clients::caller::Caller;
 use crate::clients::rights::Rights;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::gate::checks::presentity;
 use crate::managers::domains::ServedDomains;
 
@@ -14,7 +14,7 @@ pub struct AddressReader {
 
 impl AddressReader {
     /// Parses the address in a request: a URI, or a domain as `@example.com`.
-    pub fn subject(&self, text: &str) -> Result<PresentityKey, ApiError> {
+    pub fn subject(&self, text: &str) -> ApiResult<PresentityKey> {
         match text.strip_prefix('@') {
             Some(domain) => Ok(PresentityKey::of_domain(domain)),
             None => self.presentity(text),
@@ -22,12 +22,12 @@ impl AddressReader {
     }
 
     /// Parses the address of a presentity.
-    pub fn presentity(&self, text: &str) -> Result<PresentityKey, ApiError> {
+    pub fn presentity(&self, text: &str) -> ApiResult<PresentityKey> {
         presentity(text, &self.public_domain())
     }
 
     /// Parses the address of a presentity, or a domain with or without an `@` before it.
-    pub fn user_or_domain(&self, text: &str) -> Result<PresentityKey, ApiError> {
+    pub fn user_or_domain(&self, text: &str) -> ApiResult<PresentityKey> {
         let user = text.split('@').next().unwrap_or_default();
         if user.contains(',') || user.split_once("..").is_some_and(|(first, _)| first.parse::<u64>().is_ok())
         {
@@ -47,12 +47,12 @@ impl AddressReader {
     }
 
     /// Parses the name of a user before the client is identified. A name without a domain is in the first served domain.
-    pub fn user(&self, text: &str) -> Result<PresentityKey, ApiError> {
+    pub fn user(&self, text: &str) -> ApiResult<PresentityKey> {
         user_in(&self.first_domain(), text, &self.public_domain())
     }
 
     /// Parses the name of a user. A name without a domain is in the caller's own domain.
-    pub fn user_for(&self, caller: &Caller, text: &str) -> Result<PresentityKey, ApiError> {
+    pub fn user_for(&self, caller: &Caller, text: &str) -> ApiResult<PresentityKey> {
         self.own_domain(caller).map_or_else(|| self.user(text), |domain| user_in(&domain, text, &domain))
     }
 
@@ -62,14 +62,14 @@ impl AddressReader {
     }
 
     /// Parses the address of a person, which needs its domain unless only one domain can be meant.
-    pub fn person_address(&self, caller: &Caller, text: &str) -> Result<PresentityKey, ApiError> {
+    pub fn person_address(&self, caller: &Caller, text: &str) -> ApiResult<PresentityKey> {
         let text = &sheets::typed_user(text).unwrap_or_else(|_| text.to_owned());
         self.only_domain(caller)
             .map_or_else(|| self.presentity(text), |domain| user_in(&domain, text, &domain))
     }
 
     /// The same for a new person. Refuses a text that no phone has as its user, such as a name with a space.
-    pub fn new_address(&self, caller: &Caller, text: &str) -> Result<PresentityKey, ApiError> {
+    pub fn new_address(&self, caller: &Caller, text: &str) -> ApiResult<PresentityKey> {
         let refusal = |bad| {
             ApiError::bad_request(
                 format!("the address {bad}"),
@@ -115,7 +115,7 @@ impl AddressReader {
 }
 
 /// Parses a name with or without a domain. `example` is the domain that a refusal suggests.
-fn user_in(domain: &str, text: &str, example: &str) -> Result<PresentityKey, ApiError> {
+fn user_in(domain: &str, text: &str, example: &str) -> ApiResult<PresentityKey> {
     match text.contains('@') {
         true => presentity(text, example),
         // The refusal of the whole address would name the domain.

@@ -8,7 +8,7 @@ use presence::compositor::SourceOrigin;
 use presence::status::{MAX_EXPIRES, MAX_NOTE, MAX_SOURCE, is_listed_name, is_source_name};
 use proto::v1;
 
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 
 /// The longest search, in bytes.
 const MAX_SEARCH: usize = 256;
@@ -29,7 +29,7 @@ impl From<BadInput> for ApiError {
 }
 
 /// Parses an address with or without a scheme. `domain` is used in the suggestion if the domain is missing.
-pub fn presentity(text: &str, domain: &str) -> Result<PresentityKey, ApiError> {
+pub fn presentity(text: &str, domain: &str) -> ApiResult<PresentityKey> {
     if text.trim().starts_with("*@") {
         return Err(ApiError::bad_request(
             reasons::whole_domain().about(&format_args!("{text:?}")),
@@ -71,7 +71,7 @@ pub fn calling_party(text: String, domain: &str) -> String {
 }
 
 /// Checks the name of a source that is to be removed, which may be that of a phone's publications.
-pub fn check_source(source: &str) -> Result<(), ApiError> {
+pub fn check_source(source: &str) -> ApiResult<()> {
     if !is_listed_name(source) {
         let hint = format!("use a name of 1 to {MAX_SOURCE} bytes such as portal or calendar");
         return Err(ApiError::bad_request("the name of the source is invalid", hint));
@@ -80,7 +80,7 @@ pub fn check_source(source: &str) -> Result<(), ApiError> {
 }
 
 /// Checks the lifetime of a source. With a Unix time instead, the source would live for decades.
-pub fn lifetime(expires: u64) -> Result<u32, ApiError> {
+pub fn lifetime(expires: u64) -> ApiResult<u32> {
     let seconds = u32::try_from(expires).ok().filter(|seconds| *seconds <= MAX_EXPIRES);
     seconds.ok_or_else(|| {
         let hint = "write the seconds from now until the source expires, not a Unix time; 0 keeps it until it is removed";
@@ -88,7 +88,7 @@ pub fn lifetime(expires: u64) -> Result<u32, ApiError> {
     })
 }
 
-pub fn check_publication(request: &v1::PublishRequest) -> Result<(), ApiError> {
+pub fn check_publication(request: &v1::PublishRequest) -> ApiResult<()> {
     // Such a source would count as the report of the PBX, and the leader would then remove it without a word.
     let is_of_pbx = SourceOrigin::of_source(&request.source) == SourceOrigin::Pbx;
     if is_of_pbx || is_listed_name(&request.source) && !is_source_name(&request.source) {
@@ -117,7 +117,7 @@ pub fn check_publication(request: &v1::PublishRequest) -> Result<(), ApiError> {
     Ok(())
 }
 
-pub fn check_note(note: &str) -> Result<(), ApiError> {
+pub fn check_note(note: &str) -> ApiResult<()> {
     if note.len() > MAX_NOTE {
         return Err(ApiError::too_large(reasons::long_note(&note.len()), MAX_NOTE));
     }
@@ -125,7 +125,7 @@ pub fn check_note(note: &str) -> Result<(), ApiError> {
 }
 
 /// A request with more presentities than a stream may follow.
-pub fn check_followed(presentities: usize) -> Result<(), ApiError> {
+pub fn check_followed(presentities: usize) -> ApiResult<()> {
     match presentities {
         0 => {
             let hint = "ask for /v1/events?presentity=sip:USER@DOMAIN";
@@ -142,7 +142,7 @@ pub fn check_followed(presentities: usize) -> Result<(), ApiError> {
     }
 }
 
-pub fn check_search(search: &str) -> Result<(), ApiError> {
+pub fn check_search(search: &str) -> ApiResult<()> {
     match search.len() {
         0..=MAX_SEARCH => Ok(()),
         bytes => Err(ApiError::bad_request(reasons::long_search(&bytes), reasons::at_most(&MAX_SEARCH))),

@@ -14,7 +14,7 @@ use tonic::{Code, Status};
 use crate::clients::caller::{Caller, Door, bearer};
 use crate::clients::throttle::RequestKind;
 use crate::clients::tokens::{self, TOKEN_PREFIX, TokenId};
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::gate::ApiGate;
 use crate::managers::writes;
 use crate::metrics::refused;
@@ -24,7 +24,7 @@ static REPORTS: Semaphore = Semaphore::const_new(64);
 
 impl ApiGate {
     /// Identifies the client. Refuses an invalid token.
-    pub async fn identify(&self, headers: &HeaderMap, guest: Caller) -> Result<Caller, ApiError> {
+    pub async fn identify(&self, headers: &HeaderMap, guest: Caller) -> ApiResult<Caller> {
         let token = bearer(headers).unwrap_or_default();
         // Without configured tokens the header is ignored. Where one is needed, the error says that there are none.
         let is_ignored = self.access.tokens.is_empty() && !token.starts_with(TOKEN_PREFIX);
@@ -36,7 +36,7 @@ impl ApiGate {
     }
 
     /// Identifies the holder of a configured or stored token. Counts and refuses a wrong token.
-    pub async fn identify_by(&self, token: &str, guest: Caller) -> Result<Caller, ApiError> {
+    pub async fn identify_by(&self, token: &str, guest: Caller) -> ApiResult<Caller> {
         let source = guest.ip();
         if let Some(caller) = self.find_token(token, guest.clone()).await? {
             return self.check_served(&caller).map(|()| caller);
@@ -62,7 +62,7 @@ impl ApiGate {
         peer: SocketAddr,
         account: &PresentityKey,
         change: impl Future<Output = Result<T, Status>>,
-    ) -> Result<T, ApiError> {
+    ) -> ApiResult<T> {
         self.throttle.request(RequestKind::Write, peer.ip(), None)?;
         self.throttle.attempt(peer.ip(), account)?;
         let silent = |_| Err(Status::deadline_exceeded("the managers did not answer in time"));
@@ -85,7 +85,7 @@ impl ApiGate {
         user: &PresentityKey,
         authorization: &str,
         method: &str,
-    ) -> Result<v1::LogInResponse, ApiError> {
+    ) -> ApiResult<v1::LogInResponse> {
         let request = v1::LogInRequest {
             authorization: authorization.to_owned(),
             method: method.to_owned(),
@@ -100,7 +100,7 @@ impl ApiGate {
     }
 
     /// Identifies the holder of the stored token with this SHA-256; `None` if there is no such token.
-    pub async fn identify_key(&self, key: [u8; 32], guest: Caller) -> Result<Option<Caller>, ApiError> {
+    pub async fn identify_key(&self, key: [u8; 32], guest: Caller) -> ApiResult<Option<Caller>> {
         let Some(holder) = self.holder(PassKind::Token, key).await? else { return Ok(None) };
         let only_path = match holder.role() {
             v1::Role::Scim if guest.door != Door::Scim => Some("/scim/v2"),
@@ -119,7 +119,7 @@ impl ApiGate {
     }
 
     /// Returns a caller with its present rights. Refuses a stored token that was revoked or has ended.
-    pub async fn identify_again(&self, caller: &Caller) -> Result<Caller, ApiError> {
+    pub async fn identify_again(&self, caller: &Caller) -> ApiResult<Caller> {
         self.check_served(caller)?;
         let Some(TokenId::Stored(key)) = caller.token else { return Ok(caller.clone()) };
         let found = self.identify_key(key, caller.clone()).await?;
@@ -127,7 +127,7 @@ impl ApiGate {
     }
 
     /// Returns the person whom the code of an invitation is for; `None` if the code is wrong, used or too old. Counts a wrong code.
-    pub async fn invited(&self, guest: &Caller, code: &str) -> Result<Option<v1::Holder>, ApiError> {
+    pub async fn invited(&self, guest: &Caller, code: &str) -> ApiResult<Option<v1::Holder>> {
         self.count(RequestKind::Read, guest)?;
         let holder = self.holder(PassKind::Invitation, tokens::hash(code)).await?;
         if holder.is_none() {
@@ -160,7 +160,7 @@ impl ApiGate {
         });
     }
 
-    async fn find_token(&self, token: &str, guest: Caller) -> Result<Option<Caller>, ApiError> {
+    async fn find_token(&self, token: &str, guest: Caller) -> ApiResult<Option<Caller>> {
         // An empty token is wrong also if its hash is configured.
         if let Some((id, rights)) = self.access.tokens.find(token).filter(|_| !token.is_empty()) {
             return Ok(Some(guest.with_token(id, rights)));
@@ -177,7 +177,7 @@ impl ApiGate {
         found
     }
 
-    async fn holder(&self, kind: PassKind, key: [u8; 32]) -> Result<Option<v1::Holder>, ApiError> {
+    async fn holder(&self, kind: PassKind, key: [u8; 32]) -> ApiResult<Option<v1::Holder>> {
         let request = v1::IdentifyRequest { kind: kind.into(), key: key.to_vec().into() };
         match self.managers.read::<op::Identify>(request).await {
             Ok(holder) => Ok(Some(holder)),

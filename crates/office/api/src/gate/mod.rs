@@ -21,7 +21,7 @@ use tokio::time::sleep;
 use crate::clients::caller::{Access, Caller, outside};
 use crate::clients::rights::Rights;
 use crate::clients::throttle::{ClientThrottle, RequestKind};
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::gate::addresses::{AddressReader, address};
 use crate::managers::ManagerClient;
 use crate::managers::readers::{RECHECK, Readers};
@@ -48,11 +48,7 @@ pub struct ApiGate {
 
 impl ApiGate {
     /// Admits a request, and performs it.
-    pub async fn call<O: OperationCodec>(
-        &self,
-        caller: &Caller,
-        request: O::Request,
-    ) -> Result<O::Reply, ApiError> {
+    pub async fn call<O: OperationCodec>(&self, caller: &Caller, request: O::Request) -> ApiResult<O::Reply> {
         let request = self.admit::<O>(caller, request).await?;
         Ok(self.managers.perform::<O>(caller, request).await?)
     }
@@ -63,7 +59,7 @@ impl ApiGate {
         caller: &Caller,
         request: O::Request,
         condition: &Precondition,
-    ) -> Result<O::Reply, ApiError> {
+    ) -> ApiResult<O::Reply> {
         let request = self.admit::<O>(caller, request).await?;
         let request = conditional(request, condition);
         Ok(self.managers.perform::<O>(caller, request).await?)
@@ -75,7 +71,7 @@ impl ApiGate {
         &self,
         caller: &Caller,
         mut request: O::Request,
-    ) -> Result<O::Request, ApiError> {
+    ) -> ApiResult<O::Request> {
         let right = O::right(&request);
         let scope =
             Box::pin(self.count_and_decide(O::INFO.kind, right, caller, O::address(&mut request))).await?;
@@ -91,7 +87,7 @@ impl ApiGate {
         right: Right,
         caller: &Caller,
         address: &PresentityKey,
-    ) -> Result<PresentityKey, ApiError> {
+    ) -> ApiResult<PresentityKey> {
         let is_read = matches!(right, Right::ReadState | Right::ReadPrivate);
         let kind = if is_read { RequestKind::Read } else { RequestKind::Write };
         let rights = match &caller.rights {
@@ -144,7 +140,7 @@ impl ApiGate {
         kind: RequestKind,
         caller: &Caller,
         address: &PresentityKey,
-    ) -> Result<(PresentityKey, v1::PresentityState), ApiError> {
+    ) -> ApiResult<(PresentityKey, v1::PresentityState)> {
         let rights = caller
             .rights
             .as_ref()
@@ -173,14 +169,14 @@ impl ApiGate {
     }
 
     /// Admits a stream of presentities.
-    pub async fn grant(&self, caller: Caller, addresses: Vec<PresentityKey>) -> Result<Grant, ApiError> {
+    pub async fn grant(&self, caller: Caller, addresses: Vec<PresentityKey>) -> ApiResult<Grant> {
         addresses.iter().try_for_each(|_| self.count(RequestKind::Read, &caller))?;
         Ok(Grant { users: self.users(&caller, &addresses).await?, caller, addresses })
     }
 
     /// Waits for the next check of a grant, and fails if the grant has ended. A grant lasts while managers or billing do not answer,
     /// as a subscription does.
-    pub async fn recheck(&self, grant: &Grant) -> Result<(), ApiError> {
+    pub async fn recheck(&self, grant: &Grant) -> ApiResult<()> {
         sleep(RECHECK).await;
         let users = async { self.users(&self.identify_again(&grant.caller).await?, &grant.addresses).await };
         match users.await {
@@ -195,7 +191,7 @@ impl ApiGate {
     }
 
     /// Counts a request for the limits of the caller.
-    pub fn count(&self, kind: RequestKind, caller: &Caller) -> Result<(), ApiError> {
+    pub fn count(&self, kind: RequestKind, caller: &Caller) -> ApiResult<()> {
         Ok(self.throttle.request(kind, caller.ip(), caller.token)?)
     }
 
@@ -206,7 +202,7 @@ impl ApiGate {
         right: Right,
         caller: &Caller,
         subject: Option<&mut String>,
-    ) -> Result<ConnectorRights, ApiError> {
+    ) -> ApiResult<ConnectorRights> {
         let kind = if operation.is_read() { RequestKind::Read } else { RequestKind::Write };
         self.count(kind, caller)?;
         let Some(text) = subject else { return self.access.scope(right, caller) };
@@ -225,7 +221,7 @@ impl ApiGate {
         kind: RequestKind,
         caller: &Caller,
         address: &PresentityKey,
-    ) -> Result<(PresentityKey, ConnectorRights), ApiError> {
+    ) -> ApiResult<(PresentityKey, ConnectorRights)> {
         let right = match right {
             // The directory decides whose record an address is, so an administrator needs no answer of billing.
             Right::OwnRecord if caller.reader().is_none() => {
@@ -247,11 +243,7 @@ impl ApiGate {
         Ok((main, scope))
     }
 
-    async fn users(
-        &self,
-        caller: &Caller,
-        addresses: &[PresentityKey],
-    ) -> Result<Vec<PresentityKey>, ApiError> {
+    async fn users(&self, caller: &Caller, addresses: &[PresentityKey]) -> ApiResult<Vec<PresentityKey>> {
         let users = addresses.iter().map(async |address| {
             if caller.reads_views_of(addresses) {
                 return Ok(self.view(RequestKind::Read, caller, address).await?.0);
@@ -265,12 +257,12 @@ impl ApiGate {
 
 impl Access {
     /// Decides the right of an operation that is about no address, without counting a request. A door calls it before it reads a body.
-    pub fn check<O: Operation>(&self, caller: &Caller) -> Result<ConnectorRights, ApiError> {
+    pub fn check<O: Operation>(&self, caller: &Caller) -> ApiResult<ConnectorRights> {
         self.scope(O::INFO.right, caller)
     }
 
     /// Decides a right without an address. Returns the domains in which the caller has it.
-    pub fn scope(&self, right: Right, caller: &Caller) -> Result<ConnectorRights, ApiError> {
+    pub fn scope(&self, right: Right, caller: &Caller) -> ApiResult<ConnectorRights> {
         let Some(rights) = &caller.rights else {
             return self.admit_guest(right, caller).map(|()| ConnectorRights::default());
         };
@@ -298,7 +290,7 @@ impl Access {
     }
 
     /// Returns the domains of an export: the wanted domain, or else all of the caller. An empty list means every domain.
-    pub fn exported_domains(&self, caller: &Caller, wanted: Option<String>) -> Result<Vec<String>, ApiError> {
+    pub fn exported_domains(&self, caller: &Caller, wanted: Option<String>) -> ApiResult<Vec<String>> {
         let scope = self.check::<op::Export>(caller)?;
         let domains = wanted.map_or_else(|| scope.domains.clone(), |domain| vec![domain]);
         let are_own = !domains.is_empty() && domains.iter().all(|domain| scope.domains.contains(domain));
@@ -311,7 +303,7 @@ impl Access {
     }
 
     /// Decides a right for a client without a token or a log-in.
-    fn admit_guest(&self, right: Right, guest: &Caller) -> Result<(), ApiError> {
+    fn admit_guest(&self, right: Right, guest: &Caller) -> ApiResult<()> {
         let refusal = match right {
             Right::Proof => return Ok(()),
             Right::ReadState | Right::SeeCluster if self.is_open_to(guest) => return Ok(()),
@@ -328,7 +320,7 @@ impl Access {
     }
 }
 
-fn check_starts_calls(caller: &Caller, user: &PresentityKey) -> Result<(), ApiError> {
+fn check_starts_calls(caller: &Caller, user: &PresentityKey) -> ApiResult<()> {
     // Calls cost money, and programs with a tenant's token only set statuses.
     if let Some(rights @ Rights::Domains(_)) = &caller.rights
         && caller.person.as_ref() != Some(user)

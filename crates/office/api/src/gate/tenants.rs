@@ -10,21 +10,21 @@ use proto::{Right, op};
 
 use crate::clients::caller::{Caller, ChosenTenant};
 use crate::clients::rights::Rights;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::gate::ApiGate;
 use crate::metrics::refused;
 
 impl ApiGate {
     /// Refuses a caller whose tenant is suspended. The managers do so for people and stored tokens, but do not know the tokens of the
     /// settings.
-    pub fn check_served(&self, caller: &Caller) -> Result<(), ApiError> {
+    pub fn check_served(&self, caller: &Caller) -> ApiResult<()> {
         let of_scope = caller.rights.iter().flat_map(Rights::domains).map(String::as_str);
         of_scope
             .chain(caller.own_address().map(PresentityKey::domain))
             .try_for_each(|domain| self.check_active(domain))
     }
 
-    pub(super) fn check_active(&self, domain: &str) -> Result<(), ApiError> {
+    pub(super) fn check_active(&self, domain: &str) -> ApiResult<()> {
         if !self.addresses.domains.is_suspended(domain) {
             return Ok(());
         }
@@ -34,17 +34,13 @@ impl ApiGate {
     }
 
     /// Applies the header `Vedette-Tenant`, if the request has it.
-    pub(super) async fn within_named_tenant(
-        &self,
-        caller: Caller,
-        headers: &HeaderMap,
-    ) -> Result<Caller, ApiError> {
+    pub(super) async fn within_named_tenant(&self, caller: Caller, headers: &HeaderMap) -> ApiResult<Caller> {
         let Some(name) = headers.get(http_api::names::TENANT) else { return Ok(caller) };
         self.within_tenant(caller, &String::from_utf8_lossy(name.as_bytes())).await
     }
 
     /// Limits the operator to the tenant with this name or domain. Another caller may only name its own tenant, and stays as it is.
-    pub async fn within_tenant(&self, caller: Caller, name: &str) -> Result<Caller, ApiError> {
+    pub async fn within_tenant(&self, caller: Caller, name: &str) -> ApiResult<Caller> {
         let scope = self.access.scope(Right::Find, &caller)?;
         let is_operator = scope.is_operator;
         let found = self.managers.read::<op::FindTenants>(scope).await?.tenants;
@@ -64,7 +60,7 @@ impl ApiGate {
 }
 
 /// Refuses an address outside the tenant that the operator has chosen.
-pub(super) fn check_chosen(caller: &Caller, address: &PresentityKey) -> Result<(), ApiError> {
+pub(super) fn check_chosen(caller: &Caller, address: &PresentityKey) -> ApiResult<()> {
     match &caller.tenant {
         Some(tenant) if !tenant.domains.iter().any(|domain| domain == address.domain()) => {
             Err(ApiError::forbidden(

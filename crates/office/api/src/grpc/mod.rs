@@ -34,7 +34,7 @@ use tonic::metadata::MetadataMap;
 use tonic::{Code, Request, Response, Status};
 
 use crate::clients::caller::{Caller, Door};
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::follow::{IfUnavailable, documents, states};
 use crate::gate::addresses::address;
 use crate::server::{MAX_BODY, REQUEST_TIME};
@@ -93,7 +93,7 @@ impl Grpc {
         &self,
         method: &'static str,
         request: Request<T>,
-        perform: impl AsyncFnOnce(Caller, T) -> Result<R, ApiError>,
+        perform: impl AsyncFnOnce(Caller, T) -> ApiResult<R>,
     ) -> Answer<R> {
         let (metadata, extensions, message) = request.into_parts();
         let guest = Caller::guest(&extensions);
@@ -105,7 +105,7 @@ impl Grpc {
         answer
     }
 
-    async fn identify(&self, method: &str, metadata: MetadataMap, guest: Caller) -> Result<Caller, ApiError> {
+    async fn identify(&self, method: &str, metadata: MetadataMap, guest: Caller) -> ApiResult<Caller> {
         let route_role = match method {
             "GetUsage" => Some(Role::Usage),
             "Decide" | "Dial" => Some(Role::Pbx),

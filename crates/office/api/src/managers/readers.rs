@@ -13,7 +13,7 @@ use tonic::{Code, Status};
 
 use crate::clients::caller::Caller;
 use crate::clients::throttle::RequestKind;
-use crate::error::ApiError;
+use crate::error::ApiResult;
 use crate::managers::ManagerClient;
 
 /// The interval at which streams are authorised again.
@@ -69,11 +69,7 @@ impl Readers {
         Readers { managers, users: Recent::new(MAX_AGE), sessions: Recent::new(MAX_AGE) }
     }
 
-    pub async fn resolve(
-        &self,
-        kind: RequestKind,
-        address: &PresentityKey,
-    ) -> Result<ResolvedAddress, ApiError> {
+    pub async fn resolve(&self, kind: RequestKind, address: &PresentityKey) -> ApiResult<ResolvedAddress> {
         let itself = ResolvedAddress {
             main: address.clone(),
             addresses: Vec::new(),
@@ -114,7 +110,7 @@ impl Readers {
         account: Option<&PresentityKey>,
         proof: &Bytes,
         is_stored: bool,
-    ) -> Result<SessionCheck, ApiError> {
+    ) -> ApiResult<SessionCheck> {
         let ask = async {
             let request = v1::CheckSessionRequest { id: id_bytes(id), proof: proof.clone(), is_stored };
             let found = match self.managers.read::<op::CheckSession>(request).await {

@@ -15,7 +15,7 @@ use rpc::WriteMetadata;
 use tokio::time::Instant;
 
 use crate::clients::caller::Caller;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::server::REQUEST_TIME;
 
 /// The time until the deadline.
@@ -54,7 +54,7 @@ pub async fn record_begin(request: Request, next: Next) -> Response {
 }
 
 /// Gives a step the whole time of a request, in a request whose body may take longer than that.
-pub async fn in_own_time<T>(step: impl Future<Output = Result<T, ApiError>>) -> Result<T, ApiError> {
+pub async fn in_own_time<T>(step: impl Future<Output = ApiResult<T>>) -> ApiResult<T> {
     let answer = REQUEST_BEGAN.scope(Instant::now(), tokio::time::timeout(REQUEST_TIME, step)).await;
     answer.unwrap_or_else(|_| Err(ApiError::timed_out()))
 }

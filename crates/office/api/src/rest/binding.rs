@@ -14,7 +14,7 @@ use http_api::{HttpMethod, HttpRoute, RouteDescription};
 
 use super::input::{Parameters, PresentityPath, Segments, Sent, Shared};
 use crate::clients::caller::Caller;
-use crate::error::ApiError;
+use crate::error::ApiResult;
 use crate::features::conditions::{Conditional, Tagged};
 use crate::server::ClientAddress;
 use crate::server::base_path::BaseUrl;
@@ -70,7 +70,7 @@ impl<Reply> Carries<Reply> for Json<Reply> {}
 impl<Reply> Carries<Reply> for Tagged<Reply> {}
 impl Carries<()> for StatusCode {}
 impl<Reply, Head, Body: Carries<Reply>> Carries<Reply> for (Head, Body) {}
-impl<Reply, Success: Carries<Reply>> Carries<Reply> for Result<Success, ApiError> {}
+impl<Reply, Success: Carries<Reply>> Carries<Reply> for ApiResult<Success> {}
 /// A reply that is streamed, or that has several formats, is not checked.
 impl<Reply> Carries<Reply> for Response {}
 

@@ -11,7 +11,7 @@ use tokio::time::timeout;
 
 use super::calendars::HINT;
 use super::uploads::{FileKind, Upload, Uploads};
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::metrics::refused;
 
 /// The limits of one process. Clones share them.
@@ -42,7 +42,7 @@ impl CalendarUploads {
         upload: Upload,
         account: Vec<String>,
         now: Timestamp,
-    ) -> Result<UserCalendar, ApiError> {
+    ) -> ApiResult<UserCalendar> {
         let permit = timeout(PARSER_WAIT, self.parser.clone().acquire_owned()).await.map_err(|_| busy())?;
         let max_bytes = self.files.max_bytes;
         let parse = move || {

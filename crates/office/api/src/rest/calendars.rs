@@ -16,7 +16,7 @@ use super::calendar_uploads::CalendarUploads;
 use super::input::{Parameters, PresentityPath, Shared, accounts, body, parameters};
 use crate::clients::caller::Caller;
 use crate::clients::throttle::RequestKind;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::features::conditions::{Conditional, Tagged, TaggedReply, revision};
 use crate::managers::clock;
 use crate::managers::writes::in_own_time;
@@ -87,7 +87,7 @@ pub async fn remove_calendar(
     caller: Caller,
     Conditional(condition): Conditional,
     PresentityPath(user): PresentityPath,
-) -> Result<StatusCode, ApiError> {
+) -> ApiResult<StatusCode> {
     service.documents.overwrite(&caller, &user, DocumentKind::Calendar, Bytes::new(), &condition).await?;
     Ok(StatusCode::NO_CONTENT)
 }
@@ -119,7 +119,7 @@ fn is_json(sent: &[u8]) -> bool {
 }
 
 /// Also returns what was passed over.
-fn with_url(options: &CalendarQuery, json: Vec<u8>) -> Result<(UserCalendar, Vec<String>), ApiError> {
+fn with_url(options: &CalendarQuery, json: Vec<u8>) -> ApiResult<(UserCalendar, Vec<String>)> {
     if json.len() > MAX_JSON {
         return Err(ApiError::too_large(format!("the JSON has {} bytes", json.len()).into(), MAX_JSON));
     }
@@ -147,7 +147,7 @@ fn with_url(options: &CalendarQuery, json: Vec<u8>) -> Result<(UserCalendar, Vec
     Ok((calendar, passed_over))
 }
 
-pub fn web_url(typed: &str) -> Result<String, ApiError> {
+pub fn web_url(typed: &str) -> ApiResult<String> {
     let (scheme, rest) = typed.trim().split_once("://").unwrap_or_default();
     let url = match &*scheme.to_ascii_lowercase() {
         // As programs write links to calendars.

@@ -19,7 +19,7 @@ use tonic::Status;
 use super::input::{Parameters, Shared};
 use crate::clients::caller::{Caller, Door};
 use crate::config::CallState;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::gate::checks::with_plus;
 use crate::server::ClientAddress;
 use crate::service::ApiService;
@@ -59,7 +59,7 @@ impl CallState {
         peer: ClientAddress,
         query: Parameters<CallStateQuery>,
         method: Method,
-    ) -> Result<&'static str, ApiError> {
+    ) -> ApiResult<&'static str> {
         // HEAD changes nothing.
         if method != Method::GET {
             return Err(ApiError::new(

@@ -13,7 +13,7 @@ use reasons::Reason;
 
 use super::input::{JsonReply, Parameters, PresentityPath, Sent, Shared, accounts, parameters, utf_8};
 use crate::clients::caller::Caller;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::features::conditions::{Conditional, Tagged, TaggedReply, etag, revision};
 use crate::gate::checks::with_plus;
 use crate::managers::clock;
@@ -35,7 +35,7 @@ pub async fn rules(
     service: Shared,
     caller: Caller,
     PresentityPath(user): PresentityPath,
-) -> Result<Response, ApiError> {
+) -> ApiResult<Response> {
     let stored = service.documents.get(&caller, &user, DocumentKind::CallRules).await?;
     let mut reasons = Vec::from_iter(ignored(&service, &user).await);
     if let Ok(rules) = CallRules::parse(&stored.document) {
@@ -93,12 +93,12 @@ pub async fn remove_rules(
     caller: Caller,
     Conditional(condition): Conditional,
     PresentityPath(user): PresentityPath,
-) -> Result<StatusCode, ApiError> {
+) -> ApiResult<StatusCode> {
     service.documents.overwrite(&caller, &user, DocumentKind::CallRules, Bytes::new(), &condition).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
-pub fn checked(rules: &[u8], user: &PresentityKey) -> Result<CallRules, ApiError> {
+pub fn checked(rules: &[u8], user: &PresentityKey) -> ApiResult<CallRules> {
     CallRules::parse_for(rules, &[user.uri()])
         .map_err(|bad| ApiError::bad_request(bad.reason(), reasons::see_calls()))
 }

@@ -13,7 +13,7 @@ use proto::v1::MemberChange;
 
 use super::input::{JsonReply, Segments, Sent, Shared, body, time};
 use crate::clients::caller::Caller;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::service::ApiService;
 
 /// The default name of a downloaded backup.
@@ -44,7 +44,7 @@ pub async fn split_group(
     service: Shared,
     caller: Caller,
     sent: Sent<json::NewGroup>,
-) -> Result<(StatusCode, Json<json::GroupSplit>), ApiError> {
+) -> ApiResult<(StatusCode, Json<json::GroupSplit>)> {
     service.gate.access.check::<op::SplitGroup>(&caller)?;
     let new = body(sent, r#"send {} or {"split_from": 1}"#)?;
     let split = service.cluster.split_group(&caller, new.split_from).await?;
@@ -62,7 +62,7 @@ pub async fn finish_upgrade(service: Shared, caller: Caller) -> JsonReply<json::
     Ok(Json(upgrade.into()))
 }
 
-pub async fn release_hold(service: Shared, caller: Caller) -> Result<StatusCode, ApiError> {
+pub async fn release_hold(service: Shared, caller: Caller) -> ApiResult<StatusCode> {
     service.cluster.release_hold(&caller).await?;
     service.audit.note_later(&caller, "hold released", None);
     Ok(StatusCode::NO_CONTENT)
@@ -72,7 +72,7 @@ pub async fn confirm_time(
     service: Shared,
     caller: Caller,
     sent: Sent<json::ConfirmTime>,
-) -> Result<StatusCode, ApiError> {
+) -> ApiResult<StatusCode> {
     service.gate.access.check::<op::ConfirmTime>(&caller)?;
     let confirmed = body(sent, r#"send the present time, as in {"time": "2027-01-15T09:30:00Z"}"#)?;
     service.cluster.confirm_time(&caller, time("time", &confirmed.time, DayEdge::Begin)?).await?;
@@ -84,7 +84,7 @@ pub async fn switch_sites(
     service: Shared,
     caller: Caller,
     sent: Sent<json::Switchover>,
-) -> Result<StatusCode, ApiError> {
+) -> ApiResult<StatusCode> {
     service.gate.access.check::<op::SwitchSites>(&caller)?;
     let switchover = body(sent, r#"send the site that is to serve, as in {"to": "berlin"}"#)?;
     service.cluster.switch_sites(&caller, switchover.to.clone()).await?;
@@ -92,7 +92,7 @@ pub async fn switch_sites(
     Ok(StatusCode::NO_CONTENT)
 }
 
-pub async fn withdraw_promotion(service: Shared, caller: Caller) -> Result<StatusCode, ApiError> {
+pub async fn withdraw_promotion(service: Shared, caller: Caller) -> ApiResult<StatusCode> {
     service.cluster.withdraw_promotion(&caller).await?;
     service.audit.note_of_cluster(&caller, "promotion withdrawn", String::new());
     Ok(StatusCode::NO_CONTENT)
@@ -102,7 +102,7 @@ pub async fn promote(
     service: Shared,
     caller: Caller,
     sent: Sent<json::Promote>,
-) -> Result<(StatusCode, Json<json::Promotion>), ApiError> {
+) -> ApiResult<(StatusCode, Json<json::Promotion>)> {
     const HINT: &str = r#"stop the managers of the first site, and send {"first_site_is_stopped": true}"#;
     service.gate.access.check::<op::Promote>(&caller)?;
     if !body(sent, HINT)?.first_site_is_stopped {
@@ -122,7 +122,7 @@ pub async fn promote(
     Ok((StatusCode::ACCEPTED, Json(promotion)))
 }
 
-pub async fn backup(service: Shared, caller: Caller) -> Result<Response, ApiError> {
+pub async fn backup(service: Shared, caller: Caller) -> ApiResult<Response> {
     let pieces = service.cluster.backup(&caller).await?;
     service.audit.note_later(&caller, "backup taken", None);
     let pieces = pieces.map(|piece| piece.map(|piece| piece.data));

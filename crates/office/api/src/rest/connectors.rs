@@ -6,7 +6,7 @@ use http_api::json;
 
 use super::input::{JsonReply, Segments, Sent, Shared, unchecked_body};
 use crate::clients::caller::Caller;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::features::conditions::{Conditional, Tagged, TaggedReply};
 
 pub async fn connectors(service: Shared, caller: Caller) -> JsonReply<json::Connectors> {
@@ -44,7 +44,7 @@ pub async fn remove_connector(
     caller: Caller,
     Conditional(condition): Conditional,
     Segments(name): Segments,
-) -> Result<StatusCode, ApiError> {
+) -> ApiResult<StatusCode> {
     service.connectors.remove(&caller, &name, &condition).await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -19,7 +19,7 @@ use super::input::{
 };
 use super::{csv, warning};
 use crate::clients::caller::Caller;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::features::credentials::NewCredential;
 use crate::managers::clock;
 use crate::server::base_path::BaseUrl;
@@ -80,7 +80,7 @@ pub async fn invite(
     caller: Caller,
     BaseUrl(base): BaseUrl,
     Segments(address): Segments,
-) -> Result<Response, ApiError> {
+) -> ApiResult<Response> {
     let NewCredential { credential, secret } =
         service.credentials.invite(&caller, &service.addresses.person_address(&caller, &address)?).await?;
     let link = format!("{base}/invitation?code={secret}");
@@ -100,7 +100,7 @@ pub async fn invite_all(
     BaseUrl(base): BaseUrl,
     headers: HeaderMap,
     sent: Sent<json::NewInvitations>,
-) -> Result<Response, ApiError> {
+) -> ApiResult<Response> {
     service.gate.access.check::<op::AddInvitations>(&caller)?;
     let mut wanted = body(sent, r#"send {} or {"department": "Sales"}"#)?;
     if wanted.base_url.is_empty() {
@@ -155,7 +155,7 @@ pub async fn audit(
     caller: Caller,
     query: Parameters<AuditQuery>,
     headers: HeaderMap,
-) -> Result<Response, ApiError> {
+) -> ApiResult<Response> {
     let query = parameters(
         query,
         "there are `from` and `to` with times, `search`, `limit` and `format=json` or `csv`",
@@ -185,7 +185,7 @@ pub async fn audit_table(
     service: &Arc<ApiService>,
     caller: &Caller,
     request: v1::AuditRequest,
-) -> Result<Response, ApiError> {
+) -> ApiResult<Response> {
     let mut pieces = service.audit.entries(caller, request).await?;
     let first = pieces.message().await?.unwrap_or_default();
     let warning = warning(&first.warning);
@@ -201,7 +201,7 @@ fn entries(piece: v1::AuditPiece) -> impl Iterator<Item = AuditedChange> {
 }
 
 /// Returns the end of a token in milliseconds since 1970; 0 without an end.
-fn end_of(new: &json::NewToken, now: u64) -> Result<u64, ApiError> {
+fn end_of(new: &json::NewToken, now: u64) -> ApiResult<u64> {
     let ends = match (&new.ends, new.expires) {
         (None, 0) => 0,
         (None, seconds) => now.saturating_add(seconds.saturating_mul(1_000)),

@@ -24,7 +24,7 @@ use super::WARNING;
 use super::csv::{self, CSV};
 use super::input::{Parameters, PresentityPath, Shared, parameters, time};
 use crate::clients::caller::Caller;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::service::ApiService;
 
 /// The changes that a manager returns at a time.
@@ -54,7 +54,7 @@ pub async fn history(
     caller: Caller,
     PresentityPath(presentity): PresentityPath,
     query: Parameters<HistoryQuery>,
-) -> Result<Response, ApiError> {
+) -> ApiResult<Response> {
     let hint =
         "there are `format=json`, `csv` or `ndjson`, `since=` with a time or a position, `to=` and `limit=`";
     let HistoryQuery { format, since, to, limit } = parameters(query, hint)?;
@@ -95,17 +95,17 @@ async fn page(
     caller: &Caller,
     presentity: &PresentityKey,
     request: v1::HistoryRequest,
-) -> Result<Vec<v1::Change>, ApiError> {
+) -> ApiResult<Vec<v1::Change>> {
     Ok(service.history.changes(caller, presentity, request).await?.changes)
 }
 
 /// Returns the latest `limit` changes before `to`, oldest first. `page` does the same for up to [`PAGE`] changes.
-async fn latest<F: Future<Output = Result<Vec<v1::Change>, ApiError>>>(
+async fn latest<F: Future<Output = ApiResult<Vec<v1::Change>>>>(
     page: impl Fn(u64, u32) -> F,
     mut to: u64,
     limit: u32,
     max: u32,
-) -> Result<Vec<v1::Change>, ApiError> {
+) -> ApiResult<Vec<v1::Change>> {
     let (mut changes, wanted) = (Vec::<v1::Change>::new(), limit.min(max.saturating_add(1)) as usize);
     loop {
         let mut earlier = page(to, limit.min(PAGE)).await?;
@@ -134,17 +134,13 @@ pub async fn delete(
     service: Shared,
     caller: Caller,
     PresentityPath(presentity): PresentityPath,
-) -> Result<StatusCode, ApiError> {
+) -> ApiResult<StatusCode> {
     service.history.delete(&caller, &presentity).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
 /// Streams the histories of a domain, or of everybody that the token covers.
-pub async fn export(
-    service: Shared,
-    caller: Caller,
-    query: Parameters<ExportQuery>,
-) -> Result<Response, ApiError> {
+pub async fn export(service: Shared, caller: Caller, query: Parameters<ExportQuery>) -> ApiResult<Response> {
     let hint = "there are `domain=`, `format=csv` or `ndjson`, `from=` and `to=` with times";
     let ExportQuery { format, domain, from, to } = parameters(query, hint)?;
     let (from, to) = range(from.as_deref(), to.as_deref())?;
@@ -177,7 +173,7 @@ pub async fn earlier_changes(
     caller: &Caller,
     presentity: &PresentityKey,
     before: Option<v1::Change>,
-) -> Result<(Vec<Change>, Option<v1::Change>), ApiError> {
+) -> ApiResult<(Vec<Change>, Option<v1::Change>)> {
     // The millisecond at which a page begins may have more changes.
     let to = before.as_ref().map_or(0, |first| first.at + 1);
     let request = v1::HistoryRequest { to, limit: PAGE, ..v1::HistoryRequest::default() };
@@ -190,7 +186,7 @@ pub async fn earlier_changes(
     Ok((changes.into_iter().rev().map(Change::from).collect(), next))
 }
 
-pub fn domain_of(text: &str) -> Result<String, ApiError> {
+pub fn domain_of(text: &str) -> ApiResult<String> {
     let with_at = if text.contains('@') { text.to_owned() } else { format!("@{}", text.trim()) };
     match &notation::parties(&with_at)?[..] {
         [ListedParty { party: Party::Domain(domain), .. }] => Ok(domain.clone()),
@@ -203,7 +199,7 @@ async fn first_if_not_served(
     service: &ApiService,
     domain: &str,
     pieces: &mut ReceivedStream<v1::ExportPiece>,
-) -> Result<Option<v1::ExportPiece>, ApiError> {
+) -> ApiResult<Option<v1::ExportPiece>> {
     // Only the managers know the served domains, and they refuse to look up a document of another domain.
     let found = service.documents.stored(&PresentityKey::of_domain(domain), DocumentKind::CallRules).await;
     let Some(refusal) = found.err().filter(|error| error.status() == StatusCode::BAD_REQUEST) else {
@@ -244,17 +240,17 @@ async fn exported(
 }
 
 /// Parses the parameters `from` and `to` as milliseconds since 1970; each is 0 if it is absent.
-pub fn range(from: Option<&str>, to: Option<&str>) -> Result<(u64, u64), ApiError> {
+pub fn range(from: Option<&str>, to: Option<&str>) -> ApiResult<(u64, u64)> {
     let (from, to) = (from.map_or(Ok(0), |text| time("from", text, DayEdge::Begin))?, end(to)?);
     check_range(from, to).map(|()| (from, to))
 }
 
 /// Parses the end of a range; 0 without one.
-fn end(text: Option<&str>) -> Result<u64, ApiError> {
+fn end(text: Option<&str>) -> ApiResult<u64> {
     text.map_or(Ok(0), |text| time("to", text, DayEdge::End).map(|at| at.max(1)))
 }
 
-fn check_range(from: u64, to: u64) -> Result<(), ApiError> {
+fn check_range(from: u64, to: u64) -> ApiResult<()> {
     match to != 0 && to < from {
         true => Err(ApiError::bad_request("the range ends before it begins", "swap `from` and `to`")),
         false => Ok(()),
@@ -267,7 +263,7 @@ pub fn lines(items: impl Iterator<Item = impl Serialize>) -> String {
 }
 
 /// Parses the start of a range: a time, which is inclusive, or a position, which is exclusive.
-fn start(text: &str) -> Result<v1::HistoryRequest, ApiError> {
+fn start(text: &str) -> ApiResult<v1::HistoryRequest> {
     let all = v1::HistoryRequest::default();
     match Position::parse(text) {
         Some(after) => Ok(v1::HistoryRequest { after: after.to_string(), ..all }),

@@ -20,7 +20,7 @@ use super::history::{domain_of, lines};
 use super::input::{Parameters, Shared, parameters, prefers};
 use super::uploads::{FileKind, Upload, Uploads};
 use crate::clients::caller::Caller;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::features::imports::{self, Import};
 use crate::managers::writes::in_own_time;
 
@@ -38,7 +38,7 @@ pub async fn import(
     query: Parameters<ImportQuery>,
     headers: HeaderMap,
     sent: Body,
-) -> Result<Response, ApiError> {
+) -> ApiResult<Response> {
     // Before the body, so that only an administrator makes this process hold one.
     service.gate.access.check::<op::Import>(&caller)?;
     let hint = "there are `preview`, `domain`, `source=accounts`, `pbx` or `waiting`, `columns`, `encoding`, `skip`, `same`, `replace`, \

@@ -22,7 +22,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::clients::caller::{Caller, Door};
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::server::MAX_BODY;
 use crate::service::ApiService;
 
@@ -30,7 +30,7 @@ use crate::service::ApiService;
 const CTL: &[u8] = b"vedette-ctl";
 
 pub type Shared = State<Arc<ApiService>>;
-pub type JsonReply<T> = Result<Json<T>, ApiError>;
+pub type JsonReply<T> = ApiResult<Json<T>>;
 pub type Parameters<T> = Result<Query<T>, QueryRejection>;
 pub type Sent<T> = Result<JsonBody<T>, BytesRejection>;
 
@@ -54,7 +54,7 @@ impl<S: Send + Sync, T> FromRequest<S> for JsonBody<T> {
 impl FromRequestParts<Arc<ApiService>> for Caller {
     type Rejection = ApiError;
 
-    async fn from_request_parts(parts: &mut Parts, service: &Arc<ApiService>) -> Result<Caller, ApiError> {
+    async fn from_request_parts(parts: &mut Parts, service: &Arc<ApiService>) -> ApiResult<Caller> {
         let is_ctl =
             parts.headers.get(header::USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(CTL));
         let door = if is_ctl { Door::Ctl } else { Door::Api };
@@ -75,7 +75,7 @@ pub struct Segments<T = String>(pub T);
 impl<S: Send + Sync, T: DeserializeOwned + Send> FromRequestParts<S> for Segments<T> {
     type Rejection = ApiError;
 
-    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Segments<T>, ApiError> {
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> ApiResult<Segments<T>> {
         match Path::from_request_parts(parts, state).await {
             Ok(Path(segments)) => Ok(Segments(segments)),
             Err(error) => {
@@ -91,10 +91,7 @@ pub struct PresentityPath(pub PresentityKey);
 impl FromRequestParts<Arc<ApiService>> for PresentityPath {
     type Rejection = ApiError;
 
-    async fn from_request_parts(
-        parts: &mut Parts,
-        service: &Arc<ApiService>,
-    ) -> Result<PresentityPath, ApiError> {
+    async fn from_request_parts(parts: &mut Parts, service: &Arc<ApiService>) -> ApiResult<PresentityPath> {
         let Segments(uri) = Segments::<String>::from_request_parts(parts, service).await?;
         service.addresses.presentity(&uri).map(PresentityPath)
     }
@@ -119,7 +116,7 @@ pub fn prefers(headers: &HeaderMap, media_type: &str) -> bool {
 }
 
 /// Reads the number in a parameter; `None` if the parameter is absent.
-pub fn whole(name: &str, text: Option<&str>, range: RangeInclusive<u32>) -> Result<Option<u32>, ApiError> {
+pub fn whole(name: &str, text: Option<&str>, range: RangeInclusive<u32>) -> ApiResult<Option<u32>> {
     let read = |text: &str| {
         let number = notation::whole_number(text).and_then(|number| u32::try_from(number).ok());
         number.filter(|number| range.contains(number)).ok_or_else(|| {
@@ -132,22 +129,22 @@ pub fn whole(name: &str, text: Option<&str>, range: RangeInclusive<u32>) -> Resu
     text.map(read).transpose()
 }
 
-pub fn parameters<T>(query: Parameters<T>, hint: &str) -> Result<T, ApiError> {
+pub fn parameters<T>(query: Parameters<T>, hint: &str) -> ApiResult<T> {
     query.map(|Query(parameters)| parameters).map_err(|error| ApiError::bad_request(error.body_text(), hint))
 }
 
-pub fn body<T: DeserializeOwned>(body: Sent<T>, hint: &str) -> Result<T, ApiError> {
+pub fn body<T: DeserializeOwned>(body: Sent<T>, hint: &str) -> ApiResult<T> {
     serde_json::from_slice(&utf_8(body)?)
         .map_err(|error| ApiError::bad_request(format!("the body is not understood: {error}"), hint))
 }
 
 /// Returns the JSON of a body whose fields the managers check.
-pub fn unchecked_body<T>(sent: Sent<T>, hint: &str) -> Result<Value, ApiError> {
+pub fn unchecked_body<T>(sent: Sent<T>, hint: &str) -> ApiResult<Value> {
     body(sent.map(|JsonBody(bytes, _)| bytes.into()), hint)
 }
 
 /// Returns the body without a byte-order mark, which editors on Windows write.
-pub fn utf_8<T>(body: Sent<T>) -> Result<Bytes, ApiError> {
+pub fn utf_8<T>(body: Sent<T>) -> ApiResult<Bytes> {
     let JsonBody(body, _) = body.map_err(|error| {
         let hint = format!(
             "a body has at most {MAX_BODY} bytes, a list or a rule {}",
@@ -166,7 +163,7 @@ pub fn utf_8<T>(body: Sent<T>) -> Result<Bytes, ApiError> {
 }
 
 /// Reads the moment in a field or parameter. Returns milliseconds since 1970; an earlier time is 0.
-pub fn time(name: &str, text: &str, edge: DayEdge) -> Result<u64, ApiError> {
+pub fn time(name: &str, text: &str, edge: DayEdge) -> ApiResult<u64> {
     let refusal = |bad: notation::BadInput| {
         ApiError::bad_request(Reason::from(format!("`{name}`")).because(bad.fault()), bad.remedy)
     };

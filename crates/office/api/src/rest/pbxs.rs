@@ -6,7 +6,7 @@ use http_api::json;
 
 use super::input::{JsonReply, PresentityPath, Segments, Sent, Shared, body, unchecked_body};
 use crate::clients::caller::Caller;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::features::conditions::{Conditional, Tagged, TaggedReply};
 
 pub async fn pbxs(service: Shared, caller: Caller) -> JsonReply<json::Pbxs> {
@@ -39,7 +39,7 @@ pub async fn remove_pbx(
     caller: Caller,
     Conditional(condition): Conditional,
     Segments(domain): Segments,
-) -> Result<StatusCode, ApiError> {
+) -> ApiResult<StatusCode> {
     service.pbxs.remove(&caller, &domain, &condition).await?;
     Ok(StatusCode::NO_CONTENT)
 }
@@ -64,7 +64,7 @@ pub async fn call(
     caller: Caller,
     PresentityPath(user): PresentityPath,
     sent: Sent<json::StartCall>,
-) -> Result<StatusCode, ApiError> {
+) -> ApiResult<StatusCode> {
     let json::StartCall { to } = body(sent, r#"send {"to": "102"}"#)?;
     service.pbxs.start_call(&caller, &user, to, false).await?;
     Ok(StatusCode::ACCEPTED)
@@ -75,7 +75,7 @@ pub async fn pick_up(
     caller: Caller,
     PresentityPath(user): PresentityPath,
     sent: Sent<json::PickUp>,
-) -> Result<StatusCode, ApiError> {
+) -> ApiResult<StatusCode> {
     let json::PickUp { of } = body(sent, r#"send {"of": "102"}"#)?;
     service.pbxs.start_call(&caller, &user, of, true).await?;
     Ok(StatusCode::ACCEPTED)

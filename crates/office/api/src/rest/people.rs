@@ -14,7 +14,7 @@ use proto::{Precondition, op, v1};
 use super::input::{JsonReply, Parameters, Segments, Sent, Shared, body, parameters, wants_table, whole};
 use super::{csv, warning};
 use crate::clients::caller::Caller;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::features::conditions::{Conditional, Tagged, TaggedReply};
 use crate::features::people::MAX_PAGE;
 use crate::gate::checks::with_plus;
@@ -29,7 +29,7 @@ pub async fn people(
     caller: Caller,
     query: Parameters<PeopleSearch>,
     headers: HeaderMap,
-) -> Result<Response, ApiError> {
+) -> ApiResult<Response> {
     let query = parameters(
         query,
         "there are `search`, `department`, `status`, `offset`, `limit` and `format=json` or `csv`",
@@ -147,7 +147,7 @@ pub async fn merge_people(
     Conditional(condition): Conditional,
     Segments(address): Segments,
     sent: Sent<json::MergeWith>,
-) -> Result<Json<json::Merged>, ApiError> {
+) -> ApiResult<Json<json::Merged>> {
     service.gate.access.check::<op::MergePeople>(&caller)?;
     let address = service.addresses.person_address(&caller, &address)?;
     let merge = body(sent, r#"send {"with": "ben.roth@example.com", "preview": true}"#)?;
@@ -159,7 +159,7 @@ pub async fn erase_person(
     caller: Caller,
     Conditional(condition): Conditional,
     Segments(address): Segments,
-) -> Result<(StatusCode, Json<json::Erased>), ApiError> {
+) -> ApiResult<(StatusCode, Json<json::Erased>)> {
     let address = service.addresses.person_address(&caller, &address)?;
     let is_unknown_address = service.people.is_unknown_address(&caller, &address).await;
     let erasure = service.people.erase(&caller, &address, &condition).await?;
@@ -244,7 +244,7 @@ fn next_offset(request: &v1::FindPeopleRequest, found: &v1::FoundPeople) -> Opti
 }
 
 /// Returns the slug of a department. An empty slug would select all people.
-fn department(typed: &str) -> Result<String, ApiError> {
+fn department(typed: &str) -> ApiResult<String> {
     match catalogue::slug(typed) {
         slug if slug.is_empty() && !typed.trim().is_empty() => Err(ApiError::bad_request(
             format!("{typed:?} is not a department"),

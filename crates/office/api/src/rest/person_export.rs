@@ -23,18 +23,14 @@ use super::input::{Segments, Shared};
 use super::people::UNKNOWN_ADDRESS;
 use crate::clients::caller::Caller;
 use crate::clients::throttle::RequestKind;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::features::credentials::among;
 use crate::features::people::record;
 use crate::gate::of_domain;
 use crate::managers::clock;
 use crate::service::ApiService;
 
-pub async fn export(
-    service: Shared,
-    caller: Caller,
-    Segments(address): Segments,
-) -> Result<Response, ApiError> {
+pub async fn export(service: Shared, caller: Caller, Segments(address): Segments) -> ApiResult<Response> {
     let address = service.addresses.person_address(&caller, &address)?;
     let export = export_person(&service, &caller, &address).await?;
     let warning =
@@ -47,7 +43,7 @@ pub async fn export_person(
     service: &Arc<ApiService>,
     caller: &Caller,
     address: &PresentityKey,
-) -> Result<Response, ApiError> {
+) -> ApiResult<Response> {
     let details = service.people.get(caller, address).await?;
     let main =
         record(&details).map_or_else(|| address.clone(), |person| PresentityKey::restored(&person.address));
@@ -122,7 +118,7 @@ async fn exported_document(
     caller: &Caller,
     owner: &PresentityKey,
     kind: DocumentKind,
-) -> Result<Option<(&'static str, Value)>, ApiError> {
+) -> ApiResult<Option<(&'static str, Value)>> {
     let stored = service.documents.get(caller, owner, kind).await?.document;
     let mut document =
         serde_json::from_slice(&stored).unwrap_or_else(|_| Value::from(String::from_utf8_lossy(&stored)));

@@ -14,7 +14,7 @@ use presence::format::resource_lists::{self, MAX_ENTRIES, ResourceEntry};
 
 use super::input::{JsonReply, Parameters, PresentityPath, Sent, Shared, accounts, body, parameters};
 use crate::clients::caller::Caller;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::features::conditions::{Conditional, Tagged, TaggedReply, revision};
 use crate::gate::checks::with_plus;
 use crate::tenant_health;
@@ -125,13 +125,13 @@ pub async fn remove_list(
     caller: Caller,
     Conditional(condition): Conditional,
     PresentityPath(address): PresentityPath,
-) -> Result<StatusCode, ApiError> {
+) -> ApiResult<StatusCode> {
     service.documents.overwrite(&caller, &address, DocumentKind::List, Bytes::new(), &condition).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
 /// Returns the entries, and those of them that may be no users.
-pub fn read_entries(texts: &[String], domain: &str) -> Result<(Vec<ResourceEntry>, Vec<Doubt>), ApiError> {
+pub fn read_entries(texts: &[String], domain: &str) -> ApiResult<(Vec<ResourceEntry>, Vec<Doubt>)> {
     let (mut entries, mut doubts) = (Vec::new(), Vec::new());
     for text in texts {
         for listed in notation::parties(text)? {
@@ -158,7 +158,7 @@ pub fn read_entries(texts: &[String], domain: &str) -> Result<(Vec<ResourceEntry
     Ok((entries, doubts))
 }
 
-fn written(address: &PresentityKey, document: &[u8]) -> Result<json::List, ApiError> {
+fn written(address: &PresentityKey, document: &[u8]) -> ApiResult<json::List> {
     let entries = resource_lists::parse_stored(document)
         .map_err(|bad| ApiError::bad_gateway(reasons::stored_list_unread(&bad), "replace it"))?;
     let mut list = json::List { list: address.uri(), ..json::List::default() };

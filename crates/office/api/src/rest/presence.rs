@@ -13,7 +13,7 @@ use super::input::{
     JsonReply, Parameters, PresentityPath, Segments, Sent, Shared, accounts, body, parameters,
 };
 use crate::clients::caller::{Caller, Door};
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::gate::checks::lifetime;
 
 const PIDF: &str = "application/pidf+xml";
@@ -24,7 +24,7 @@ pub async fn presence(
     PresentityPath(presentity): PresentityPath,
     query: Parameters<PresenceQuery>,
     headers: HeaderMap,
-) -> Result<Response, ApiError> {
+) -> ApiResult<Response> {
     let PresenceQuery { consistent } = parameters(query, "there is `consistent=true` and nothing else")?;
     let found = service.statuses.get(&caller, &presentity, consistent).await?;
     if wants_document(&headers) {
@@ -142,7 +142,7 @@ pub async fn dial(
     Ok(Json(json::Dialled { account: account.uri(), status: done.status, position: done.position }))
 }
 
-fn contact(contact: json::Contact) -> Result<v1::Contact, ApiError> {
+fn contact(contact: json::Contact) -> ApiResult<v1::Contact> {
     let hint = "0 is the lowest and 1 the highest";
     let priority = contact
         .thousandths()

@@ -21,7 +21,7 @@ use xcap::Stored;
 
 use super::input::{Segments, Sent, Shared, accounts, body, time};
 use crate::clients::caller::Caller;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::features::conditions::{self, Conditional, Tagged, TaggedReply, revision};
 use crate::gate::addresses::address;
 use crate::service::ApiService;
@@ -98,7 +98,7 @@ pub async fn change(
     caller: &Caller,
     subject: &PresentityKey,
     condition: &Precondition,
-    edit: impl Fn(&Ruleset) -> Result<Ruleset, ApiError>,
+    edit: impl Fn(&Ruleset) -> ApiResult<Ruleset>,
 ) -> TaggedReply<Ruleset> {
     let mut rules = Ruleset::default();
     let change = |present: &proto::v1::Document| {
@@ -114,7 +114,7 @@ pub async fn change(
     Ok(Tagged(rules, revision(&stored)))
 }
 
-pub fn parsed(document: &[u8]) -> Result<Ruleset, ApiError> {
+pub fn parsed(document: &[u8]) -> ApiResult<Ruleset> {
     if document.is_empty() {
         return Ok(Ruleset::default());
     }
@@ -147,7 +147,7 @@ async fn aliases_of_exceptions(
     caller: &Caller,
     subject: &PresentityKey,
     except: &[String],
-) -> Result<Aliases, ApiError> {
+) -> ApiResult<Aliases> {
     let users =
         read_watchers(except, subject.domain(), &mut Vec::new())?.into_iter().filter_map(|one| match one {
             Watchers::One(uri) => {
@@ -164,12 +164,7 @@ async fn aliases_of_exceptions(
 }
 
 /// Checks a rule. Addresses without a domain belong to `domain`. `doubts` gets the names that may be no users.
-fn rule(
-    sent: json::Rule,
-    domain: &str,
-    aliases: &Aliases,
-    doubts: &mut Vec<Doubt>,
-) -> Result<Rule, ApiError> {
+fn rule(sent: json::Rule, domain: &str, aliases: &Aliases, doubts: &mut Vec<Doubt>) -> ApiResult<Rule> {
     let handling = Handling::parse(&sent.handling.as_str().trim().to_ascii_lowercase()).ok_or_else(|| {
         let hint = "use allow, polite-block, confirm or block";
         ApiError::bad_request(format!("the handling {:?} is unknown", sent.handling.as_str()), hint)
@@ -216,7 +211,7 @@ fn rule(
 /// The year 9999, the last one that XML Schema can write with four digits.
 const END_OF_TIME: Timestamp = Timestamp(253_402_300_799_000);
 
-fn moment(field: &str, text: &str, edge: DayEdge) -> Result<Option<Timestamp>, ApiError> {
+fn moment(field: &str, text: &str, edge: DayEdge) -> ApiResult<Option<Timestamp>> {
     let at = (!text.is_empty()).then(|| time(field, text, edge)).transpose()?;
     Ok(at.map(Timestamp).map(|at| if is_endless(at) { END_OF_TIME } else { at }))
 }
@@ -226,7 +221,7 @@ fn is_endless(end: Timestamp) -> bool {
     end.date().as_second() == Moment::MAX.as_second()
 }
 
-fn read_watchers(texts: &[String], domain: &str, doubts: &mut Vec<Doubt>) -> Result<Vec<Watchers>, ApiError> {
+fn read_watchers(texts: &[String], domain: &str, doubts: &mut Vec<Doubt>) -> ApiResult<Vec<Watchers>> {
     let mut watchers = Vec::new();
     for text in texts {
         for listed in notation::parties(text)? {
@@ -307,7 +302,7 @@ fn apply_exceptions(
     Ok(from_named)
 }
 
-fn permissions(shows: &[String]) -> Result<Permissions, ApiError> {
+fn permissions(shows: &[String]) -> ApiResult<Permissions> {
     let mut permissions = Permissions::default();
     let mut list = AttributeList::default();
     for name in shows.iter().flat_map(|text| text.split([',', ';'])) {

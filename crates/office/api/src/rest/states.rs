@@ -8,7 +8,7 @@ use http_api::json;
 
 use super::input::{JsonReply, Parameters, Sent, Shared, body, parameters};
 use crate::clients::caller::Caller;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::follow::states;
 use crate::gate::checks::with_plus;
 use crate::rest::events;
@@ -27,7 +27,7 @@ pub async fn read_many(
     Ok(Json(states::read(&service, &caller, &in_body(sent)?).await?.into()))
 }
 
-pub async fn follow(service: Shared, caller: Caller, query: Pairs) -> Result<Response, ApiError> {
+pub async fn follow(service: Shared, caller: Caller, query: Pairs) -> ApiResult<Response> {
     event_stream(service, caller, in_query(query)?).await
 }
 
@@ -35,11 +35,11 @@ pub async fn follow_many(
     service: Shared,
     caller: Caller,
     sent: Sent<json::WantedPeople>,
-) -> Result<Response, ApiError> {
+) -> ApiResult<Response> {
     event_stream(service, caller, in_body(sent)?).await
 }
 
-async fn event_stream(service: Shared, caller: Caller, of: Vec<String>) -> Result<Response, ApiError> {
+async fn event_stream(service: Shared, caller: Caller, of: Vec<String>) -> ApiResult<Response> {
     let messages = states::follow(service.0, caller, &of).await?;
     let events = stream::unfold(Some(messages), async |messages| {
         let mut messages = messages?;
@@ -53,7 +53,7 @@ async fn event_stream(service: Shared, caller: Caller, of: Vec<String>) -> Resul
     Ok(events::response(events))
 }
 
-fn in_query(query: Pairs) -> Result<Vec<String>, ApiError> {
+fn in_query(query: Pairs) -> ApiResult<Vec<String>> {
     let hint = "there is `of`, as often as you like, and nothing else";
     let texts = parameters(query, hint)?.into_iter().map(|(name, text)| match &*name {
         "of" => Ok(with_plus(&text).into_owned()),
@@ -62,7 +62,7 @@ fn in_query(query: Pairs) -> Result<Vec<String>, ApiError> {
     texts.collect()
 }
 
-fn in_body(sent: Sent<json::WantedPeople>) -> Result<Vec<String>, ApiError> {
+fn in_body(sent: Sent<json::WantedPeople>) -> ApiResult<Vec<String>> {
     let wanted = body(sent, r#"send {"of": ["alice@example.com", "201..220", "Sales"]}"#)?;
     Ok(wanted.of)
 }

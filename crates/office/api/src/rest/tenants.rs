@@ -10,7 +10,7 @@ use proto::{op, v1};
 use super::csv;
 use super::input::{JsonReply, Parameters, Segments, Sent, Shared, body, parameters, wants_table};
 use crate::clients::caller::Caller;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::features::conditions::{Conditional, Tagged, TaggedReply};
 use crate::tenant_health::HealthReport;
 
@@ -58,7 +58,7 @@ pub async fn remove_tenant(
     Conditional(condition): Conditional,
     Segments(name): Segments,
     query: Parameters<TenantRemovalQuery>,
-) -> Result<StatusCode, ApiError> {
+) -> ApiResult<StatusCode> {
     if let Some(confirmation) = parameters(query, "the only parameter is `erase`")?.erase {
         service.tenants.remove_with_people(&caller, &name, &confirmation, &condition).await?;
         return Ok(StatusCode::ACCEPTED);
@@ -73,7 +73,7 @@ pub async fn usage(
     caller: Caller,
     query: Parameters<UsageQuery>,
     headers: HeaderMap,
-) -> Result<Response, ApiError> {
+) -> ApiResult<Response> {
     let query = parameters(query, "the parameters are `month`, `from`, `to`, `tenant` and `format`")?;
     let request = v1::UsageRequest {
         from: query.from.unwrap_or_default(),

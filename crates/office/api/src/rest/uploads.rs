@@ -9,7 +9,7 @@ use futures_util::StreamExt;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 
 /// The limits of one process for one kind of file. Clones share them.
 #[derive(Clone)]
@@ -48,7 +48,7 @@ impl Uploads {
     }
 
     /// Reads a body. Fails as soon as the body is known to exceed the limit.
-    pub async fn receive(&self, headers: &HeaderMap, body: Body) -> Result<Upload, ApiError> {
+    pub async fn receive(&self, headers: &HeaderMap, body: Body) -> ApiResult<Upload> {
         let announced = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
         let (mut parts, mut upload) = (body.into_data_stream(), Upload { bytes: Vec::new(), permit: None });
         let receive = async {
@@ -74,7 +74,7 @@ impl Uploads {
 
     /// Checks the limits for a body of this length. A large body gets `capacity` at once: growing would hold the body twice, and pages
     /// that are only reserved take no memory.
-    fn reserve(&self, upload: &mut Upload, length: usize, capacity: usize) -> Result<(), ApiError> {
+    fn reserve(&self, upload: &mut Upload, length: usize, capacity: usize) -> ApiResult<()> {
         if length > self.max_bytes {
             return Err((self.kind.too_large)(self.max_bytes));
         }

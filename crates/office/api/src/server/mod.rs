@@ -32,7 +32,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::warn;
 
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::metrics;
 
 /// The time in which every request is answered, or its stream begins.
@@ -153,7 +153,7 @@ pub async fn close_while_draining(
 pub struct ClientAddress(pub SocketAddr);
 
 impl ClientAddress {
-    pub fn of(extensions: &Extensions) -> Result<SocketAddr, ApiError> {
+    pub fn of(extensions: &Extensions) -> ApiResult<SocketAddr> {
         let unknown = || ApiError::busy("the address of the connection is unknown", "ask again");
         extensions.get::<ClientAddress>().map(|ClientAddress(peer)| *peer).ok_or_else(unknown)
     }
@@ -162,7 +162,7 @@ impl ClientAddress {
 impl<S: Sync> FromRequestParts<S> for ClientAddress {
     type Rejection = ApiError;
 
-    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<ClientAddress, ApiError> {
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> ApiResult<ClientAddress> {
         ClientAddress::of(&parts.extensions).map(ClientAddress)
     }
 }

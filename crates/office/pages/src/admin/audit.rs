@@ -1,6 +1,6 @@
 //! The audit log: who changed what of whom, when, and through which door.
 
-use api::error::ApiError;
+use api::error::{ApiError, ApiResult};
 use api::rest::credentials::audit_table;
 use askama::Template;
 use http_api::json;
@@ -76,7 +76,7 @@ fn detail(what: &str, stored: &str) -> String {
     }
 }
 
-async fn find(visit: &Visit) -> Result<Found, ApiError> {
+async fn find(visit: &Visit) -> ApiResult<Found> {
     let mut pieces =
         visit.service().audit.entries(visit.caller(), request(visit, MAX_ENTRIES as u32 + 1)?).await?;
     let mut found = Found::default();
@@ -91,7 +91,7 @@ async fn find(visit: &Visit) -> Result<Found, ApiError> {
 }
 
 /// The dates are days of the visitor, and both are included.
-fn request(visit: &Visit, limit: u32) -> Result<v1::AuditRequest, ApiError> {
+fn request(visit: &Visit, limit: u32) -> ApiResult<v1::AuditRequest> {
     let (from, to, (zone, _)) = (visit.date("from")?, visit.date("to")?, visit.zone()?);
     if from.zip(to).is_some_and(|(from, to)| to < from) {
         return Err(ApiError::bad_request("the range ends before it begins", "swap the dates"));

@@ -8,7 +8,7 @@ use std::fmt::Write;
 use std::ops::Range;
 use std::time::Duration;
 
-use api::error::ApiError;
+use api::error::{ApiError, ApiResult};
 use api::managers::clock;
 use askama::Template;
 use futures_util::{StreamExt, stream};
@@ -99,7 +99,7 @@ pub async fn page(visit: Visit) -> Answer {
     })
 }
 
-async fn chart(visit: &Visit, scope: &Scope) -> Result<Option<Chart>, ApiError> {
+async fn chart(visit: &Visit, scope: &Scope) -> ApiResult<Option<Chart>> {
     let Some((title, people, count)) = chosen(visit, scope).await? else { return Ok(None) };
     let ((zone, zone_name), now) = (visit.zone()?, clock::now().date());
     let day = visit.date("day")?.unwrap_or_else(|| now.to_zoned_datetime(zone.clone()).date());
@@ -161,7 +161,7 @@ async fn chart(visit: &Visit, scope: &Scope) -> Result<Option<Chart>, ApiError> 
 }
 
 /// Returns the title, the people of the chart, and the number of people that it should have. `None` if nothing is chosen.
-async fn chosen(visit: &Visit, scope: &Scope) -> Result<Option<(String, Vec<PresentityKey>, u32)>, ApiError> {
+async fn chosen(visit: &Visit, scope: &Scope) -> ApiResult<Option<(String, Vec<PresentityKey>, u32)>> {
     let (service, caller, slug) = (visit.service(), &scope.caller, visit.query.get("department"));
     match visit.query.get("of") {
         "" if slug.is_empty() => Ok(None),
@@ -191,11 +191,7 @@ async fn chosen(visit: &Visit, scope: &Scope) -> Result<Option<(String, Vec<Pres
 }
 
 /// Returns the changes of a person in a range, after those that decide the status at its begin.
-async fn changes(
-    visit: &Visit,
-    person: &PresentityKey,
-    range: Range<u64>,
-) -> Result<v1::HistoryResponse, ApiError> {
+async fn changes(visit: &Visit, person: &PresentityKey, range: Range<u64>) -> ApiResult<v1::HistoryResponse> {
     let read = |from, to, limit| {
         let request = v1::HistoryRequest { from, to, limit, ..Default::default() };
         visit.service().history.changes(visit.caller(), person, request)

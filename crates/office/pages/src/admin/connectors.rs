@@ -1,6 +1,6 @@
 //! Connectors, which report presence to other systems: their health, and a form for each kind.
 
-use api::error::ApiError;
+use api::error::ApiResult;
 use api::features::conditions::Conditional;
 use askama::Template;
 use base64::Engine;
@@ -100,7 +100,7 @@ impl Editor for ConnectorsEditor {
         })
     }
 
-    async fn change(visit: &Visit, fields: &Fields) -> Result<Outcome, ApiError> {
+    async fn change(visit: &Visit, fields: &Fields) -> ApiResult<Outcome> {
         let (service, caller) = (visit.service(), visit.caller());
         let name = fields.all("name").next().unwrap_or(visit.query.get("name"));
         let Conditional(unchanged) = Conditional::if_revision(fields.get("revision"));
@@ -141,7 +141,7 @@ impl Editor for ConnectorsEditor {
 }
 
 /// Returns the settings with which the form begins.
-fn edited(visit: &Visit, connectors: &[json::Connector]) -> Result<Settings, ApiError> {
+fn edited(visit: &Visit, connectors: &[json::Connector]) -> ApiResult<Settings> {
     let name = visit.query.get("name");
     if name.is_empty() {
         return Ok(Settings::from_iter([("kind".to_owned(), visit.query.get("kind").into())]));

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use api::clients::caller::{Caller, ChosenTenant};
-use api::error::ApiError;
+use api::error::ApiResult;
 use api::rest::tenants::usage_table;
 use api::service::ApiService;
 use api::tenant_health::HealthReport;
@@ -111,7 +111,7 @@ async fn health(
     caller: &Caller,
     tenant: &json::Tenant,
     domain: &str,
-) -> Result<(Vec<json::TenantFinding>, Vec<LinkHealth>), ApiError> {
+) -> ApiResult<(Vec<json::TenantFinding>, Vec<LinkHealth>)> {
     let (tenants, report) =
         tokio::try_join!(service.tenants.list(caller), HealthReport::read(service, caller))?;
     // Tenants of the settings may share a domain.
@@ -139,10 +139,7 @@ async fn health(
     Ok((findings, links))
 }
 
-async fn entries(
-    service: &ApiService,
-    caller: &Caller,
-) -> Result<Vec<(Moment, json::AuditedChange)>, ApiError> {
+async fn entries(service: &ApiService, caller: &Caller) -> ApiResult<Vec<(Moment, json::AuditedChange)>> {
     let request = v1::AuditRequest { limit: MAX_SEARCHED, ..v1::AuditRequest::default() };
     let mut pieces = service.audit.entries(caller, request).await?;
     let mut entries: Vec<(Moment, json::AuditedChange)> = Vec::new();
@@ -155,7 +152,7 @@ async fn entries(
 }
 
 impl<T> Section<T> {
-    fn of(rows: Result<Vec<T>, ApiError>) -> Section<T> {
+    fn of(rows: ApiResult<Vec<T>>) -> Section<T> {
         let problem = rows.as_ref().err().map(|error| explained(error).1).unwrap_or_default();
         Section { rows: rows.unwrap_or_default(), problem }
     }

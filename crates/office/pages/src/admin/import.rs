@@ -8,7 +8,7 @@ mod preview;
 use std::time::Duration;
 
 use api::clients::throttle::RequestKind;
-use api::error::ApiError;
+use api::error::{ApiError, ApiResult};
 use api::features::imports::{Import, MAX_IMPORT_BYTES};
 use askama::Template;
 use axum::body::{Body, Bytes, to_bytes};
@@ -123,7 +123,7 @@ async fn has_ami(visit: &Visit) -> bool {
     })
 }
 
-async fn received(headers: &HeaderMap, body: Body) -> Result<Upload, ApiError> {
+async fn received(headers: &HeaderMap, body: Body) -> ApiResult<Upload> {
     let slow = |_| {
         let error = format!("the file did not arrive within {} s", UPLOAD_TIME.as_secs());
         ApiError::new(StatusCode::REQUEST_TIMEOUT, error, "split it, or use a faster connection")
@@ -140,7 +140,7 @@ async fn received(headers: &HeaderMap, body: Body) -> Result<Upload, ApiError> {
 }
 
 /// Performs the preview or the import. An import with a refused row changes nothing, and is shown as a preview.
-async fn import(visit: &Visit, fields: &Fields, upload: Upload) -> Result<(Form, Option<Preview>), ApiError> {
+async fn import(visit: &Visit, fields: &Fields, upload: Upload) -> ApiResult<(Form, Option<Preview>)> {
     let mut query = query_of(fields);
     let is_file = query.source.is_none();
     let (file, hash) = if is_file { blocking(move || file_of(upload)).await? } else { Default::default() };
@@ -181,12 +181,7 @@ async fn import(visit: &Visit, fields: &Fields, upload: Upload) -> Result<(Form,
 
 /// Returns whether the preview has shown the effect of the choices. Since then an extension may have got another holder, and
 /// other people may be missing.
-async fn was_shown(
-    visit: &Visit,
-    fields: &Fields,
-    query: &ImportQuery,
-    file: &Bytes,
-) -> Result<bool, ApiError> {
+async fn was_shown(visit: &Visit, fields: &Fields, query: &ImportQuery, file: &Bytes) -> ApiResult<bool> {
     if fingerprint(query) != fields.get("seen") {
         return Ok(false);
     }
@@ -208,7 +203,7 @@ async fn begin(
     query: &ImportQuery,
     file: &Bytes,
     columns: &mut Vec<SheetColumn>,
-) -> Result<Import, ApiError> {
+) -> ApiResult<Import> {
     let imports = &visit.service().imports;
     match query.source {
         Some(_) => imports.import_source(visit.caller(), query).await,
@@ -217,7 +212,7 @@ async fn begin(
 }
 
 /// Waits for the end of an import, and returns its notice.
-async fn finish(mut import: Import) -> Result<Form, ApiError> {
+async fn finish(mut import: Import) -> ApiResult<Form> {
     import.finish().await?;
     let mut form = Form::noting(format!("The import is complete: {}.", import.counts(false).summary()));
     // An answer has consequences that the preview, which was made before the answer, has not shown.
@@ -227,7 +222,7 @@ async fn finish(mut import: Import) -> Result<Form, ApiError> {
 }
 
 /// Returns the chosen or the kept file, and its hash.
-fn file_of(upload: Upload) -> Result<(Bytes, String), ApiError> {
+fn file_of(upload: Upload) -> ApiResult<(Bytes, String)> {
     let file = if upload.file.is_empty() {
         Bytes::from(URL_SAFE_NO_PAD.decode(&upload.kept).unwrap_or_default())
     } else {
@@ -244,9 +239,7 @@ fn file_of(upload: Upload) -> Result<(Bytes, String), ApiError> {
 }
 
 /// Reads megabytes beside the threads that answer requests.
-async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, ApiError> + Send + 'static,
-) -> Result<T, ApiError> {
+async fn blocking<T: Send + 'static>(work: impl FnOnce() -> ApiResult<T> + Send + 'static) -> ApiResult<T> {
     let stopped = |_| ApiError::busy("the server stops", "send the file again");
     runtime::spawn_blocking(work).await.map_err(stopped)?
 }

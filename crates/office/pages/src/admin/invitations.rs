@@ -1,7 +1,7 @@
 //! Invitations for a company or a department, as a file for a mail merge.
 
 use api::clients::caller::Caller;
-use api::error::ApiError;
+use api::error::{ApiError, ApiResult};
 use api::features::invitations::{Invitees, MAX_INVITATIONS};
 use api::rest::credentials::invitations_table;
 use askama::Template;
@@ -70,7 +70,7 @@ async fn show(visit: &Visit, mut form: Form) -> Answer {
 }
 
 /// Returns the caller and the domain of a request. The domain is empty, which means all domains, if the caller has only this tenant.
-async fn company(visit: &Visit) -> Result<(Caller, String), ApiError> {
+async fn company(visit: &Visit) -> ApiResult<(Caller, String)> {
     let mut caller = visit.caller().clone();
     let domain = visit.domain();
     if visit.is_operator() && caller.tenant.is_none() {

@@ -1,6 +1,6 @@
 //! The lists to which phones subscribe: stored lists, and those that follow from the directory.
 
-use api::error::ApiError;
+use api::error::{ApiError, ApiResult};
 use api::features::conditions::{self, Conditional};
 use api::rest::input::PresentityPath;
 use api::rest::policy::{self, PARKING};
@@ -102,7 +102,7 @@ impl Editor for ListsEditor {
         })
     }
 
-    async fn change(visit: &Visit, fields: &Fields) -> Result<Outcome, ApiError> {
+    async fn change(visit: &Visit, fields: &Fields) -> ApiResult<Outcome> {
         let caller = visit.caller().clone();
         let is_new = fields.has("address");
         let list = address(visit, if is_new { fields.get("address") } else { visit.query.get("list") })?;
@@ -136,7 +136,7 @@ impl Editor for ListsEditor {
 }
 
 /// A name alone is in the domain of the page.
-fn address(visit: &Visit, typed: &str) -> Result<PresentityKey, ApiError> {
+fn address(visit: &Visit, typed: &str) -> ApiResult<PresentityKey> {
     if typed.contains('@') {
         return visit.service().addresses.presentity(typed);
     }

@@ -1,6 +1,6 @@
 //! How the people of a tenant log in: the OpenID provider with its health, the required log-in, and the mail domains.
 
-use api::error::ApiError;
+use api::error::ApiResult;
 use askama::Template;
 use http_api::json::TenantLogin;
 use proto::{Precondition, v1};
@@ -48,7 +48,7 @@ impl Editor for LoginEditor {
         })
     }
 
-    async fn change(visit: &Visit, fields: &Fields) -> Result<Outcome, ApiError> {
+    async fn change(visit: &Visit, fields: &Fields) -> ApiResult<Outcome> {
         // Each form has only some of the fields, and an absent field stays as it is.
         let text = |field| fields.all(field).next();
         let login = v1::LoginPolicyChange {
@@ -70,7 +70,7 @@ impl Editor for LoginEditor {
 }
 
 /// Returns the tenant of the page's domain.
-pub(super) async fn tenant(visit: &Visit) -> Result<v1::ShownTenant, ApiError> {
+pub(super) async fn tenant(visit: &Visit) -> ApiResult<v1::ShownTenant> {
     let domain = visit.domain();
     let all = visit.service().tenants.list(visit.caller()).await?;
     let has_domain = |shown: &v1::ShownTenant| {

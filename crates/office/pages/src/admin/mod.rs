@@ -35,7 +35,7 @@ use std::sync::Arc;
 
 use api::clients::caller::Caller;
 use api::clients::rights::Rights;
-use api::error::ApiError;
+use api::error::{ApiError, ApiResult};
 use api::rest::input::Shared;
 use api::server::routing::{get, post};
 use api::service::ApiService;
@@ -86,7 +86,7 @@ pub(super) fn routes() -> Router<Arc<Pages>> {
 trait Editor: 'static {
     fn show(visit: &Visit, form: Form) -> impl Future<Output = Answer> + Send;
 
-    fn change(visit: &Visit, fields: &Fields) -> impl Future<Output = Result<Outcome, ApiError>> + Send;
+    fn change(visit: &Visit, fields: &Fields) -> impl Future<Output = ApiResult<Outcome>> + Send;
 }
 
 fn editor<E: Editor>() -> MethodRouter<Arc<Pages>> {
@@ -199,7 +199,7 @@ impl Visit {
     }
 
     /// Returns the lines of a field, with the extension or the address in place of each full name.
-    async fn with_names_resolved(&self, domain: &str, typed: &str) -> Result<Vec<String>, ApiError> {
+    async fn with_names_resolved(&self, domain: &str, typed: &str) -> ApiResult<Vec<String>> {
         let owner = PresentityKey::of_domain(domain);
         let mut lines = texts(typed);
         let mut searches = 0;
@@ -224,7 +224,7 @@ impl Visit {
     }
 
     /// Returns the time zone of the query, and its name: the typed zone, else the offset that the script has set, else UTC.
-    fn zone(&self) -> Result<(TimeZone, String), ApiError> {
+    fn zone(&self) -> ApiResult<(TimeZone, String)> {
         let (name, minutes_behind) =
             (self.query.get("tz"), self.query.get("zone").parse::<i16>().unwrap_or(0));
         if !name.is_empty() {
@@ -241,7 +241,7 @@ impl Visit {
     }
 
     /// Returns the date in a parameter of the query; `None` if the parameter is empty.
-    fn date(&self, name: &str) -> Result<Option<Date>, ApiError> {
+    fn date(&self, name: &str) -> ApiResult<Option<Date>> {
         let text = self.query.get(name);
         let date = text.parse::<Date>().ok().filter(|date| (1971..9999).contains(&date.year()));
         match date {

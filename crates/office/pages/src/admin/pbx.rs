@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::error::ApiError;
+use api::error::ApiResult;
 use api::features::conditions::Conditional;
 use api::rest::policy::PARKING;
 use askama::Template;
@@ -163,7 +163,7 @@ impl Editor for PbxEditor {
         })
     }
 
-    async fn change(visit: &Visit, fields: &Fields) -> Result<Outcome, ApiError> {
+    async fn change(visit: &Visit, fields: &Fields) -> ApiResult<Outcome> {
         let (service, caller, domain) = (visit.service(), visit.caller(), visit.domain());
         let Conditional(unchanged) = Conditional::if_revision(fields.get("revision"));
         if fields.get("do") == "remove" {
@@ -201,7 +201,7 @@ fn sections(visit: &Visit) -> impl Iterator<Item = &'static (&'static str, &'sta
 }
 
 /// Returns the PBX, and its entry, which says who may change it.
-async fn stored(visit: &Visit) -> Result<Option<(json::Pbx, v1::Pbx)>, ApiError> {
+async fn stored(visit: &Visit) -> ApiResult<Option<(json::Pbx, v1::Pbx)>> {
     let found = visit.service().pbxs.list(visit.caller(), &visit.domain()).await?;
     let entry = found.pbxs.last().cloned();
     Ok(json::Pbxs::from(found).pbxs.pop().zip(entry))

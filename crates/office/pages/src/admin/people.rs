@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use api::error::ApiError;
+use api::error::ApiResult;
 use askama::Template;
 use http_api::json::{self, PersonState};
 use proto::{op, v1};
@@ -97,7 +97,7 @@ pub async fn page(visit: Visit) -> Answer {
 }
 
 /// Returns the addresses with an open invitation. The invitations of all tenants would be too many to read for each page.
-async fn invited(visit: &Visit) -> Result<BTreeSet<String>, ApiError> {
+async fn invited(visit: &Visit) -> ApiResult<BTreeSet<String>> {
     if visit.is_operator() && visit.caller().tenant.is_none() {
         return Ok(BTreeSet::new());
     }

@@ -1,6 +1,6 @@
 //! The record of one person: adding and changing it, the log-in, the merge, the export and the erasure.
 
-use api::error::ApiError;
+use api::error::{ApiError, ApiResult};
 use api::features::conditions::unchanged_since;
 use api::features::people::record;
 use api::rest::person_export::export_person;
@@ -144,7 +144,7 @@ impl Editor for PersonEditor {
         })
     }
 
-    async fn change(visit: &Visit, fields: &Fields) -> Result<Outcome, ApiError> {
+    async fn change(visit: &Visit, fields: &Fields) -> ApiResult<Outcome> {
         let (service, caller) = (visit.service(), visit.caller());
         if visit.query.get("of").is_empty() {
             let mut typed = fields.get("address").to_owned();
@@ -231,10 +231,7 @@ pub async fn export(visit: Visit) -> Answer {
 }
 
 /// Returns the entry that `merge` in the query names, and what a merge with that entry would keep.
-async fn preview_merge(
-    visit: &Visit,
-    address: &PresentityKey,
-) -> Result<(json::Person, json::Merged), ApiError> {
+async fn preview_merge(visit: &Visit, address: &PresentityKey) -> ApiResult<(json::Person, json::Merged)> {
     let people = &visit.service().people;
     let merge = json::MergeWith { with: other_entry(visit, address).await?, preview: true };
     let merged = json::Merged::from(people.merge(visit.caller(), address, merge, Precondition::NONE).await?);
@@ -248,7 +245,7 @@ async fn preview_merge(
 }
 
 /// Returns the address of the only other entry with the typed name or mail address, or else the typed text.
-async fn other_entry(visit: &Visit, own: &PresentityKey) -> Result<String, ApiError> {
+async fn other_entry(visit: &Visit, own: &PresentityKey) -> ApiResult<String> {
     let typed = visit.query.get("merge").trim();
     // A search for 10 would find 101.
     if !typed.starts_with(char::is_alphabetic) {
@@ -276,7 +273,7 @@ fn other_numbers(person: &json::Person) -> String {
 }
 
 /// Returns the main address of the person whom the form was shown for. The address may have another holder by now.
-async fn holder(visit: &Visit, fields: &Fields) -> Result<PresentityKey, ApiError> {
+async fn holder(visit: &Visit, fields: &Fields) -> ApiResult<PresentityKey> {
     let (service, caller, of) = (visit.service(), visit.caller(), visit.query.get("of"));
     let details = service.people.get(caller, &service.addresses.user_for(caller, of)?).await?;
     let person = record(&details).ok_or_else(|| missing("person", of))?;
@@ -291,12 +288,7 @@ async fn holder(visit: &Visit, fields: &Fields) -> Result<PresentityKey, ApiErro
     Ok(PresentityKey::restored(&person.address))
 }
 
-async fn save(
-    visit: &Visit,
-    address: &PresentityKey,
-    typed: &Fields,
-    is_new: bool,
-) -> Result<Outcome, ApiError> {
+async fn save(visit: &Visit, address: &PresentityKey, typed: &Fields, is_new: bool) -> ApiResult<Outcome> {
     let text = |name| typed.all(name).next().map(str::to_owned);
     let mut fields = v1::PersonFields {
         address: address.to_string(),

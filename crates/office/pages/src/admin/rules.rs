@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use api::error::ApiError;
+use api::error::{ApiError, ApiResult};
 use api::features::conditions::Conditional;
 use api::rest::input::Segments;
 use api::rest::rules;
@@ -72,7 +72,7 @@ impl Editor for RulesEditor {
         answer(form, |form| RulesPage { frame: visit.visitor.frame(), form, scope, rules, edited })
     }
 
-    async fn change(visit: &Visit, fields: &Fields) -> Result<Outcome, ApiError> {
+    async fn change(visit: &Visit, fields: &Fields) -> ApiResult<Outcome> {
         let (domain, caller) = (visit.domain(), visit.caller().clone());
         let id = match visit.query.get("rule") {
             "" => format!("rule-{:08x}", rand::random::<u32>()),
@@ -115,13 +115,13 @@ impl Editor for RulesEditor {
     }
 }
 
-async fn stored(visit: &Visit) -> Result<Vec<json::Rule>, ApiError> {
+async fn stored(visit: &Visit) -> ApiResult<Vec<json::Rule>> {
     let owner = Segments(format!("@{}", visit.domain()));
     Ok(rules::rules(visit.api(), visit.caller().clone(), owner).await?.0.rules)
 }
 
 /// Returns the watchers that stand for all colleagues: each domain of the tenant.
-async fn colleagues(visit: &Visit) -> Result<BTreeSet<String>, ApiError> {
+async fn colleagues(visit: &Visit) -> ApiResult<BTreeSet<String>> {
     let domains = match login::tenant(visit).await {
         Ok(shown) => shown.tenant.unwrap_or_default().domains,
         // Rights for a part of a tenant do not list that tenant.

@@ -2,7 +2,7 @@
 //!
 //! What is typed is laid over the stored settings, so a setting without a field stays.
 
-use api::error::ApiError;
+use api::error::{ApiError, ApiResult};
 use presence::status::Status;
 use serde_json::{Map, Value};
 
@@ -71,9 +71,9 @@ pub fn changed<'t>(
     mut settings: Settings,
     table: impl IntoIterator<Item = &'t Setting>,
     typed: &Fields,
-) -> Result<Settings, ApiError> {
+) -> ApiResult<Settings> {
     let values = table.into_iter().map(|setting| Ok((setting.path, setting.value(typed)?)));
-    lay_over(&mut settings, &values.collect::<Result<Vec<_>, ApiError>>()?);
+    lay_over(&mut settings, &values.collect::<ApiResult<Vec<_>>>()?);
     Ok(settings)
 }
 
@@ -127,7 +127,7 @@ impl Setting {
         names.join(",")
     }
 
-    fn value(&self, fields: &Fields) -> Result<Option<Value>, ApiError> {
+    fn value(&self, fields: &Fields) -> ApiResult<Option<Value>> {
         let field = self.field();
         let typed = fields.get(&field);
         let invalid = |error| {

@@ -2,7 +2,7 @@
 //! suspends and removes tenants.
 
 use api::clients::caller::Caller;
-use api::error::ApiError;
+use api::error::{ApiError, ApiResult};
 use api::features::conditions::unchanged_since;
 use api::rest::input::whole;
 use api::tenant_health::HealthReport;
@@ -85,7 +85,7 @@ impl Editor for TenantEditor {
         })
     }
 
-    async fn change(visit: &Visit, fields: &Fields) -> Result<Outcome, ApiError> {
+    async fn change(visit: &Visit, fields: &Fields) -> ApiResult<Outcome> {
         let api = &visit.service().tenants;
         let caller = for_all_tenants(visit);
         let path = if visit.is_operator() { CUSTOMERS } else { COMPANY };
@@ -161,7 +161,7 @@ pub fn as_typed(target: &str) -> String {
 }
 
 /// Each form has only some of the fields, and an absent field stays as it is.
-fn typed(fields: &Fields) -> Result<json::SetTenant, ApiError> {
+fn typed(fields: &Fields) -> ApiResult<json::SetTenant> {
     let text = |field| fields.all(field).next();
     let names = |field| text(field).map(|typed| typed.split([',', ';']).flat_map(texts).collect());
     let max_people = text("max_people").map(|typed| if typed.is_empty() { "0" } else { typed });
@@ -186,7 +186,7 @@ fn typed(fields: &Fields) -> Result<json::SetTenant, ApiError> {
     })
 }
 
-async fn tenants(visit: &Visit) -> Result<Vec<json::Tenant>, ApiError> {
+async fn tenants(visit: &Visit) -> ApiResult<Vec<json::Tenant>> {
     Ok(visit.service().tenants.list(&for_all_tenants(visit)).await?.into_iter().map(Into::into).collect())
 }
 

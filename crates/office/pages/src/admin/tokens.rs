@@ -1,6 +1,6 @@
 //! The stored tokens of screens, programs and SCIM. The secret of a new token is shown once.
 
-use api::error::ApiError;
+use api::error::{ApiError, ApiResult};
 use api::rest::input::time;
 use askama::Template;
 use notation::DayEdge;
@@ -100,7 +100,7 @@ impl Editor for TokensEditor {
         show(visit, form, None).await
     }
 
-    async fn change(visit: &Visit, fields: &Fields) -> Result<Outcome, ApiError> {
+    async fn change(visit: &Visit, fields: &Fields) -> ApiResult<Outcome> {
         change(visit, fields, "/admin/tokens").await
     }
 }
@@ -110,7 +110,7 @@ impl Editor for ScimEditor {
         show(visit, form, Some(visit.visitor.base_url() + scim::ROOT)).await
     }
 
-    async fn change(visit: &Visit, fields: &Fields) -> Result<Outcome, ApiError> {
+    async fn change(visit: &Visit, fields: &Fields) -> ApiResult<Outcome> {
         change(visit, fields, "/admin/scim").await
     }
 }
@@ -154,7 +154,7 @@ async fn show(visit: &Visit, form: Form, scim_url: Option<String>) -> Answer {
 }
 
 /// Returns the tenants that the visitor covers, and the single domains of tenants that have several.
-async fn scopes(visit: &Visit) -> Result<Vec<String>, ApiError> {
+async fn scopes(visit: &Visit) -> ApiResult<Vec<String>> {
     let tenants = visit.service().tenants.list(visit.caller()).await?;
     let rights = visit.caller().rights.as_ref();
     let covers =
@@ -175,7 +175,7 @@ async fn scopes(visit: &Visit) -> Result<Vec<String>, ApiError> {
     Ok(scopes)
 }
 
-async fn change(visit: &Visit, fields: &Fields, path: &str) -> Result<Outcome, ApiError> {
+async fn change(visit: &Visit, fields: &Fields, path: &str) -> ApiResult<Outcome> {
     let service = visit.service();
     let caller = visit.caller();
     if let Some(id) = fields.all("revoke").next() {

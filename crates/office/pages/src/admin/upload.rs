@@ -1,6 +1,6 @@
 //! Reads a form with a file, as browsers send it (`multipart/form-data`, RFC 7578).
 
-use api::error::ApiError;
+use api::error::{ApiError, ApiResult};
 use axum::body::{Body, Bytes};
 use futures_util::FutureExt;
 use multer::Multipart;
@@ -27,7 +27,7 @@ pub struct Upload {
 }
 
 impl Upload {
-    pub fn parse(content_type: &str, body: Bytes) -> Result<Upload, ApiError> {
+    pub fn parse(content_type: &str, body: Bytes) -> ApiResult<Upload> {
         let unreadable = || ApiError::bad_request("the form is not complete", "send it again from the page");
         // The whole body is in memory, so the parser never waits.
         Upload::read(content_type, body).now_or_never().flatten().ok_or_else(unreadable)

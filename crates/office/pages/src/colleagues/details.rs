@@ -5,7 +5,7 @@ use std::sync::Arc;
 use api::clients::caller::Caller;
 use api::clients::rights::Rights;
 use api::clients::throttle::RequestKind;
-use api::error::ApiError;
+use api::error::{ApiError, ApiResult};
 use askama::Template;
 use axum::body::Bytes;
 use axum::http::{HeaderMap, header};
@@ -77,7 +77,7 @@ impl DetailsPage {
         visitor: &Visitor,
         headers: &HeaderMap,
         who: &PresentityKey,
-    ) -> Result<DetailsPage, ApiError> {
+    ) -> ApiResult<DetailsPage> {
         let service = &pages.service;
         let caller = &visitor.caller;
         let own_pbx = async {
@@ -126,7 +126,7 @@ impl DetailsPage {
 }
 
 /// Returns what has an address, with the status, if the caller may see it.
-async fn one(pages: &Pages, caller: &Caller, who: &PresentityKey) -> Result<(Subject, Shown), ApiError> {
+async fn one(pages: &Pages, caller: &Caller, who: &PresentityKey) -> ApiResult<(Subject, Shown)> {
     let service = &pages.service;
     let missing = || {
         let error = reasons::colleague_hidden(&who);
@@ -160,12 +160,7 @@ fn number(shown: &Shown) -> String {
 }
 
 /// Returns the person whom a form is about. Refuses a form that showed another name, because the address may have another user.
-async fn meant(
-    pages: &Pages,
-    caller: &Caller,
-    who: &PresentityKey,
-    fields: &Fields,
-) -> Result<Shown, ApiError> {
+async fn meant(pages: &Pages, caller: &Caller, who: &PresentityKey, fields: &Fields) -> ApiResult<Shown> {
     let (_, shown) = one(pages, caller, who).await?;
     let called = fields.get("called");
     if !called.is_empty() && called != shown.title() {
@@ -240,7 +235,7 @@ async fn after(
     visitor: &Visitor,
     headers: &HeaderMap,
     who: &PresentityKey,
-    done: Result<&str, ApiError>,
+    done: ApiResult<&str>,
 ) -> Answer {
     let error = match done {
         Ok(done) => {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use api::clients::caller::Caller;
 use api::clients::throttle::RequestKind;
-use api::error::ApiError;
+use api::error::{ApiError, ApiResult};
 use api::rest::input::accounts;
 use api::rest::policy::read_entries;
 use axum::body::Bytes;
@@ -48,7 +48,7 @@ async fn typed_entries(
     caller: &Caller,
     list: &PresentityKey,
     typed: &str,
-) -> Result<Vec<ResourceEntry>, ApiError> {
+) -> ApiResult<Vec<ResourceEntry>> {
     let has_inner_spaces =
         typed.contains(['<', '+', '(', '"']) || typed.contains(" to ") || typed.starts_with('0');
     let texts: Vec<_> = if has_inner_spaces {
@@ -69,7 +69,7 @@ async fn chosen_addresses(
     pages: &Pages,
     caller: &Caller,
     fields: &Fields,
-) -> Result<BTreeSet<PresentityKey>, ApiError> {
+) -> ApiResult<BTreeSet<PresentityKey>> {
     let mut addresses = BTreeSet::new();
     for name in fields.all("who") {
         let chosen = pages.service.addresses.user_for(caller, name)?;
@@ -86,7 +86,7 @@ fn changed(
     list: &PresentityKey,
     added: &[ResourceEntry],
     removed: &BTreeSet<PresentityKey>,
-) -> Result<Bytes, ApiError> {
+) -> ApiResult<Bytes> {
     let mut entries = resource_lists::parse_stored(document)
         .map_err(|bad| ApiError::bad_gateway(reasons::stored_list_unread(&bad), "replace it"))?;
     let count = entries.len();

@@ -1,6 +1,6 @@
 //! The people whom a browser shows first. They are kept in a cookie, so a token has favourites too.
 
-use api::error::ApiError;
+use api::error::{ApiError, ApiResult};
 use api::server::base_path::BasePath;
 use axum::http::{HeaderMap, HeaderValue, header};
 use placement::PresentityKey;
@@ -23,7 +23,7 @@ pub fn favourites(headers: &HeaderMap) -> Vec<String> {
     addresses.map(|address| address.to_string()).take(MAX_FAVOURITES).collect()
 }
 
-pub fn cookie(favourites: &[String], is_https: bool) -> Result<HeaderValue, ApiError> {
+pub fn cookie(favourites: &[String], is_https: bool) -> ApiResult<HeaderValue> {
     let escaped =
         favourites.iter().map(|address| form_urlencoded::byte_serialize(address.as_bytes()).collect());
     let value = escaped.collect::<Vec<String>>().join("&");

@@ -3,7 +3,7 @@
 //! Opening the link uses nothing up, because mail filters open links too.
 
 use api::clients::tokens;
-use api::error::ApiError;
+use api::error::{ApiError, ApiResult};
 use askama::Template;
 use axum::body::Bytes;
 use axum::http::StatusCode;
@@ -57,7 +57,7 @@ pub async fn store_password(
     address: &PresentityKey,
     fields: &Fields,
     proof: v1::SetPasswordRequest,
-) -> Result<(), ApiError> {
+) -> ApiResult<()> {
     let managers = &pages.service.managers;
     let request = v1::SetPasswordRequest { password: new_password(fields)?, ..proof };
     let holder = password::attempt(

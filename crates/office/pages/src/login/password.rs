@@ -5,7 +5,7 @@
 
 use api::clients::caller::Caller;
 use api::clients::throttle::RequestKind;
-use api::error::ApiError;
+use api::error::{ApiError, ApiResult};
 use api::metrics::refused;
 use api::service::ApiService;
 use axum::http::StatusCode;
@@ -28,7 +28,7 @@ pub async fn check(
     guest: &Caller,
     account: &str,
     password: &str,
-) -> Result<(User, &'static str), ApiError> {
+) -> ApiResult<(User, &'static str)> {
     if account.is_empty() || password.is_empty() {
         return Err(ApiError::bad_request(reasons::login_missing(), reasons::login_write_both()));
     }
@@ -86,7 +86,7 @@ pub async fn attempt<T>(
     client: &Caller,
     account: &PresentityKey,
     call: impl Future<Output = Result<T, Status>>,
-) -> Result<Result<T, Status>, ApiError> {
+) -> ApiResult<Result<T, Status>> {
     service.gate.count(RequestKind::Write, client)?;
     service.gate.throttle.attempt(client.ip(), &counted_as(account))?;
     let answer = call.await;
@@ -106,7 +106,7 @@ async fn by_digest(
     guest: &Caller,
     address: &PresentityKey,
     password: &str,
-) -> Result<User, ApiError> {
+) -> ApiResult<User> {
     let mut authorization = String::new();
     for _ in 0..=ATTEMPTS {
         let found = service.gate.check_digest(guest.peer, address, &authorization, METHOD).await?;

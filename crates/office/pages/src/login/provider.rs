@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use api::clients::throttle::RequestKind;
 use api::clients::tokens::{self, from_hex};
-use api::error::ApiError;
+use api::error::{ApiError, ApiResult};
 use askama::Template;
 use axum::body::Bytes;
 use axum::http::{HeaderMap, HeaderValue, header};
@@ -164,13 +164,13 @@ async fn limited<T>(
     pages: &Pages,
     visitor: &Visitor,
     call: impl Future<Output = Result<T, tonic::Status>>,
-) -> Result<T, ApiError> {
+) -> ApiResult<T> {
     Ok(password::attempt(&pages.service, &visitor.caller, &PresentityKey::restored("provider"), call)
         .await??)
 }
 
 /// Any site can link to the callback, so of the parameters of RFC 6749 section 4.1.2.1 the page shows only a code of the usual form.
-fn check_no_error(code: &str) -> Result<(), ApiError> {
+fn check_no_error(code: &str) -> ApiResult<()> {
     let is_code = code.len() <= 40 && code.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_');
     let reason = match code {
         "" => return Ok(()),

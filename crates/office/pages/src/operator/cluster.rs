@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use api::error::ApiError;
+use api::error::ApiResult;
 use askama::Template;
 use axum::response::IntoResponse;
 use http_api::json::{Verdict, Work};
@@ -97,7 +97,7 @@ pub async fn page(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
 }
 
 /// Returns a part without which a page is still of use.
-pub(super) async fn optional<T>(part: impl Future<Output = Result<T, ApiError>>) -> Option<T> {
+pub(super) async fn optional<T>(part: impl Future<Output = ApiResult<T>>) -> Option<T> {
     tokio::time::timeout(OPTIONAL_WAIT, part).await.ok()?.ok()
 }
 

@@ -9,7 +9,7 @@ mod fields;
 mod values;
 
 use api::clients::caller::Caller;
-use api::error::ApiError;
+use api::error::{ApiError, ApiResult};
 use api::rest::calls::{self, checked};
 use api::service::ApiService;
 use axum::body::Bytes;
@@ -85,7 +85,7 @@ pub async fn set(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
 }
 
 /// Returns why a part of a person's call rules probably has no effect; empty if there is no such part.
-pub async fn warning(service: &ApiService, caller: &Caller, who: &PresentityKey) -> Result<Reason, ApiError> {
+pub async fn warning(service: &ApiService, caller: &Caller, who: &PresentityKey) -> ApiResult<Reason> {
     match checked(&service.documents.get(caller, who, DocumentKind::CallRules).await?.document, who) {
         Ok(rules) => Ok(calls::warning(service, who, &rules).await),
         Err(_) => Ok(Reason::default()),

@@ -1,7 +1,7 @@
 //! The names of colleagues in place of numbers. The call rules store the number; a page shows and takes `Bob Berg (102)`.
 
 use api::clients::caller::Caller;
-use api::error::ApiError;
+use api::error::ApiResult;
 use api::service::ApiService;
 use call_rules::{ForwardTarget, TargetLimits};
 use catalogue::Words;
@@ -57,7 +57,7 @@ impl ColleagueNames {
         caller: &Caller,
         who: &PresentityKey,
         typed: &str,
-    ) -> Result<ColleagueNames, ApiError> {
+    ) -> ApiResult<ColleagueNames> {
         ColleagueNames::find(service, caller, who, split(typed).0, Vec::new()).await
     }
 
@@ -157,7 +157,7 @@ impl ColleagueNames {
         who: &PresentityKey,
         search: &str,
         addresses: Vec<String>,
-    ) -> Result<ColleagueNames, ApiError> {
+    ) -> ApiResult<ColleagueNames> {
         let domain = who.domain().to_owned();
         // The operator would also find the people of other tenants.
         let caller = wall::reader(caller, &domain, &[]);

@@ -1,7 +1,7 @@
 //! The calendar of a person on "My status": its URL and options, and how its last reading went.
 
 use api::clients::caller::Caller;
-use api::error::ApiError;
+use api::error::{ApiError, ApiResult};
 use api::rest::calendars::web_url;
 use api::service::ApiService;
 use axum::body::Bytes;
@@ -38,7 +38,7 @@ impl CalendarFields {
         service: &ApiService,
         caller: &Caller,
         who: &PresentityKey,
-    ) -> Result<CalendarFields, ApiError> {
+    ) -> ApiResult<CalendarFields> {
         let stored = parsed(&service.documents.get(caller, who, DocumentKind::Calendar).await?);
         let UserCalendar { url, do_not_disturb, shows_titles, last_read, .. } =
             stored.clone().unwrap_or_default();

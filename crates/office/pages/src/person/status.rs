@@ -1,7 +1,7 @@
 //! The form that sets a status, on "My status" and among the colleagues: its choices, and the change that it sends.
 
 use api::clients::caller::Caller;
-use api::error::ApiError;
+use api::error::{ApiError, ApiResult};
 use notation::TimeUnit;
 use placement::PresentityKey;
 use presence::compositor::SourceOrigin;
@@ -48,7 +48,7 @@ pub struct Duration {
 impl StatusChange {
     /// `status` is the status of the form, and `click` the button of another one. The note and the end of the former status do not
     /// pass to another status, except that a custom status takes the note as its text.
-    pub fn parse(fields: &Fields) -> Result<StatusChange, ApiError> {
+    pub fn parse(fields: &Fields) -> ApiResult<StatusChange> {
         let clicked =
             Some(fields.get("click")).filter(|name| !name.is_empty() && *name != fields.get("status"));
         let status =
@@ -89,7 +89,7 @@ impl StatusChange {
 
     /// Publishes the status, and removes what the person chose with `vedette ctl` or a feature code, which would count again later.
     /// Available without a note is no status of its own: it removes all choices, and ends the present meeting.
-    pub async fn apply(&self, pages: &Pages, caller: &Caller, who: &PresentityKey) -> Result<(), ApiError> {
+    pub async fn apply(&self, pages: &Pages, caller: &Caller, who: &PresentityKey) -> ApiResult<()> {
         let is_plain = self.status == Status::Available && self.note.is_empty();
         let sources = pages.service.statuses.source_names(caller, who).await?;
         let of = |origin| {

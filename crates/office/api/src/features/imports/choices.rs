@@ -6,10 +6,10 @@ use http_api::query::{ImportOrigin, ImportQuery};
 use proto::v1::{self, ImportSource, RowChoice};
 use sheets::{COLUMN_MEANINGS, ColumnChoices};
 
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 
 /// Returns the request for the managers, without the rows of a file.
-pub fn request(query: &ImportQuery) -> Result<v1::ImportRequest, ApiError> {
+pub fn request(query: &ImportQuery) -> ApiResult<v1::ImportRequest> {
     if query.source.is_some() && (query.columns.is_some() || query.encoding.is_some()) {
         return Err(ApiError::bad_request(
             "only a file has columns and an encoding",
@@ -44,7 +44,7 @@ pub fn request(query: &ImportQuery) -> Result<v1::ImportRequest, ApiError> {
     })
 }
 
-pub fn columns(query: &ImportQuery) -> Result<ColumnChoices, ApiError> {
+pub fn columns(query: &ImportQuery) -> ApiResult<ColumnChoices> {
     ColumnChoices::read(items(query.columns.as_deref())).map_err(|reason| {
         let names: Vec<_> = COLUMN_MEANINGS.iter().map(|(_, name, _)| *name).collect();
         ApiError::bad_request(reason, format!("write COLUMN=MEANING with one of auto, {}", names.join(", ")))
@@ -67,7 +67,7 @@ pub fn kept_columns<'a>(stored: impl Iterator<Item = &'a str>) -> (ColumnChoices
 }
 
 /// Refuses a decision about a row that the file lacks. Otherwise a typing error would import the row that was to be passed over.
-pub fn check_rows(request: &v1::ImportRequest) -> Result<(), ApiError> {
+pub fn check_rows(request: &v1::ImportRequest) -> ApiResult<()> {
     if request.decisions.is_empty() {
         return Ok(());
     }
@@ -97,7 +97,7 @@ pub fn check_rows(request: &v1::ImportRequest) -> Result<(), ApiError> {
     Ok(())
 }
 
-fn decisions(query: &ImportQuery) -> Result<Vec<v1::RowDecision>, ApiError> {
+fn decisions(query: &ImportQuery) -> ApiResult<Vec<v1::RowDecision>> {
     let mut choices = BTreeSet::new();
     for (rows, choice) in [
         (&query.skip, RowChoice::PassOver),
@@ -125,7 +125,7 @@ fn decisions(query: &ImportQuery) -> Result<Vec<v1::RowDecision>, ApiError> {
         .collect())
 }
 
-fn address(item: &str) -> Result<String, ApiError> {
+fn address(item: &str) -> ApiResult<String> {
     let uri = sheets::address(item, "").map_err(|_| {
         ApiError::bad_request(
             format!("{item:?} is no address with a domain"),

@@ -11,7 +11,7 @@ use tokio::time::timeout;
 
 use super::{Import, ImportApi, MAX_IMPORT_BYTES, STEP_TIME, busy, choices, too_large};
 use crate::clients::caller::Caller;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::managers::writes::in_own_time;
 
 /// The files that are parsed, wait for the parser, or wait for their plan.
@@ -27,7 +27,7 @@ impl ImportApi {
         file: Bytes,
         query: &ImportQuery,
         columns: &mut Vec<SheetColumn>,
-    ) -> Result<Import, ApiError> {
+    ) -> ApiResult<Import> {
         self.gate.admit::<op::Import>(caller, Default::default()).await?;
         if file.len() > MAX_IMPORT_BYTES {
             return Err(too_large(MAX_IMPORT_BYTES));
@@ -86,7 +86,7 @@ impl ImportApi {
     }
 
     /// Returns the tenant of a domain; for an empty domain the only tenant of the caller.
-    async fn tenant_of(&self, caller: &Caller, domain: &str) -> Result<Option<v1::Tenant>, ApiError> {
+    async fn tenant_of(&self, caller: &Caller, domain: &str) -> ApiResult<Option<v1::Tenant>> {
         let found = self.gate.call::<op::FindTenants>(caller, Default::default()).await?;
         let mut tenants: Vec<_> = found.tenants.into_iter().filter_map(|shown| shown.tenant).collect();
         tenants.retain(|tenant| {
@@ -100,7 +100,7 @@ impl ImportApi {
         caller: &Caller,
         tenant: Option<v1::Tenant>,
         items: Vec<String>,
-    ) -> Result<(), ApiError> {
+    ) -> ApiResult<()> {
         let tenant = tenant
             .ok_or_else(|| ApiError::bad_request("the import is not for one tenant", "name its domain"))?;
         let import_columns = Some(v1::Addresses { addresses: items });
@@ -111,7 +111,7 @@ impl ImportApi {
     }
 }
 
-async fn parse(file: Bytes, options: SheetOptions) -> Result<Result<PeopleSheet, BadSheet>, ApiError> {
+async fn parse(file: Bytes, options: SheetOptions) -> ApiResult<Result<PeopleSheet, BadSheet>> {
     let permit = timeout(STEP_TIME, PARSER.acquire()).await.map_err(|_| busy())?;
     let parse = move || {
         // The thread has the permit, because it continues if the client disconnects.

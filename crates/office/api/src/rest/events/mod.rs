@@ -23,7 +23,7 @@ use proto::v1;
 
 use super::input::{Parameters, Shared, parameters};
 use crate::clients::caller::Caller;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::follow::{IfUnavailable, documents};
 use crate::gate::checks::{check_followed, with_plus};
 use crate::service::ApiService;
@@ -50,7 +50,7 @@ pub async fn follow(
     caller: Caller,
     query: Parameters<Vec<(String, String)>>,
     headers: HeaderMap,
-) -> Result<Response, ApiError> {
+) -> ApiResult<Response> {
     let Wanted { presentities, after, if_unavailable } = parse(query, &service)?;
     let grant = service.gate.grant(caller, presentities).await?;
     let mut seen = EventId::start(service.managers.cluster().await, &grant.users);
@@ -78,7 +78,7 @@ pub fn response(events: impl Stream<Item = Event> + Send + 'static) -> Response 
     ([UNBUFFERED], Sse::new(events).keep_alive(keep_alive)).into_response()
 }
 
-fn parse(query: Parameters<Vec<(String, String)>>, service: &ApiService) -> Result<Wanted, ApiError> {
+fn parse(query: Parameters<Vec<(String, String)>>, service: &ApiService) -> ApiResult<Wanted> {
     let pairs = parameters(query, "percent-encode the parameters as UTF-8")?;
     let mut presentities = Vec::new();
     let mut after = None;
@@ -100,7 +100,7 @@ fn parse(query: Parameters<Vec<(String, String)>>, service: &ApiService) -> Resu
     Ok(Wanted { presentities, after, if_unavailable })
 }
 
-fn parse_unavailable(value: &str) -> Result<IfUnavailable, ApiError> {
+fn parse_unavailable(value: &str) -> ApiResult<IfUnavailable> {
     match &*value.to_ascii_lowercase() {
         "true" => Ok(IfUnavailable::Report),
         "false" => Ok(IfUnavailable::Refuse),

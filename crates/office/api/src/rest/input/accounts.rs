@@ -11,7 +11,7 @@ use reasons::Reason;
 use tokio::time::timeout;
 
 use crate::clients::throttle::RequestKind;
-use crate::error::ApiError;
+use crate::error::ApiResult;
 use crate::metrics;
 use crate::service::ApiService;
 
@@ -111,7 +111,7 @@ async fn is_list(service: &ApiService, address: &PresentityKey) -> bool {
 }
 
 /// As [`settle`], for the entries of a list: the name of another list, such as `department.sales`, is meant as that list.
-pub async fn settle_entries(service: &ApiService, domain: &str, doubts: Vec<Doubt>) -> Result<(), ApiError> {
+pub async fn settle_entries(service: &ApiService, domain: &str, doubts: Vec<Doubt>) -> ApiResult<()> {
     let check = async |(place, doubt): (usize, Doubt)| {
         let is_asked = place < service.limits().name_lookups && doubt.user.domain() == domain;
         (!(is_asked && is_list(service, &doubt.user).await)).then_some(doubt)
@@ -122,7 +122,7 @@ pub async fn settle_entries(service: &ApiService, domain: &str, doubts: Vec<Doub
 
 /// Refuses the first name that is probably not meant as a user. `domain` is that of the document's user, whose rights were
 /// checked. The caller learns nothing about the accounts of other domains.
-pub async fn settle(service: &ApiService, domain: &str, mut doubts: Vec<Doubt>) -> Result<(), ApiError> {
+pub async fn settle(service: &ApiService, domain: &str, mut doubts: Vec<Doubt>) -> ApiResult<()> {
     doubts.sort_by_key(|doubt| !doubt.is_likely);
     let asked = lookups(service, doubts.len());
     let ask = async |(place, doubt): (usize, &Doubt)| match place < asked && doubt.user.domain() == domain {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use api::clients::caller::Caller;
-use api::error::ApiError;
+use api::error::ApiResult;
 use api::managers::clock;
 use api::service::ApiService;
 use call_rules::{Call, CallRules, Decision, ForwardTarget, TargetLimits};
@@ -65,11 +65,7 @@ pub struct Forwards {
 }
 
 impl CallFields {
-    pub async fn read(
-        service: &ApiService,
-        caller: &Caller,
-        who: &PresentityKey,
-    ) -> Result<CallFields, ApiError> {
+    pub async fn read(service: &ApiService, caller: &Caller, who: &PresentityKey) -> ApiResult<CallFields> {
         let rules = parsed(&service.documents.get(caller, who, DocumentKind::CallRules).await?);
         Ok(CallFields { stored: values(&rules), rules, ..CallFields::default() })
     }
