@@ -142,7 +142,7 @@ impl ClusterApi {
             Code::NotFound => ApiError::not_found(status.message(), HINT),
             Code::DeadlineExceeded => {
                 let error = "the split is not committed yet, and may still happen when a majority of the managers answers";
-                ApiError::outcome_unknown( error, HINT)
+                ApiError::outcome_unknown(error, HINT)
             }
             _ => status.into(),
         })
