@@ -71,7 +71,7 @@ impl Board {
 
     /// Answers with the event stream. With the parameter `once` the stream ends after its first event, for pages that poll. A page
     /// that names another `session` than the browser's is refused. With `pbx` the beats report an outage of the PBX.
-    pub fn events(self, pages: Arc<Pages>, visitor: Visitor, query: &Fields) -> Answer {
+    pub fn events(self, visitor: Visitor, query: &Fields) -> Answer {
         if !["", &visitor.session_name()].contains(&query.get("session")) {
             return Err(no_log_in().into());
         }
@@ -89,13 +89,13 @@ impl Board {
             None => None,
             Some(Rights::Everything) => self.statuses.people.first().map(|first| first.domain().to_owned()),
             Some(_) => Some(
-                catalogue::domain_of(&pages.service.addresses.example(&visitor.caller, "user")).to_owned(),
+                catalogue::domain_of(&visitor.pages.service.addresses.example(&visitor.caller, "user"))
+                    .to_owned(),
             ),
         };
         let live = Live {
             pbx_domain,
-            _permit: pages.service.streams.admit_board()?,
-            pages,
+            _permit: visitor.pages.service.streams.admit_board()?,
             visitor,
             board: self,
             beat_at: now + BEAT,
@@ -146,7 +146,6 @@ fn shown_at(board: &StatusBoard, slots: &[PresentityKey], place: usize) -> Shown
 
 /// The event stream of one page.
 struct Live {
-    pages: Arc<Pages>,
     visitor: Visitor,
     board: Board,
     beat_at: Instant,
@@ -165,19 +164,20 @@ impl Live {
         if self.ends_at <= Instant::now() {
             return None;
         }
+        let service = &self.visitor.pages.service;
         loop {
             tokio::select! {
                 biased;
-                () = self.pages.service.closing.cancelled() => return None,
+                () = service.closing.cancelled() => return None,
                 () = sleep_until(self.ends_at.min(self.beat_at).min(self.recheck_at)) => {
                     let now = Instant::now();
                     if now >= self.ends_at {
                         return None;
                     }
-                    let is_current = self.pages.service.managers.any_serving() && self.board.statuses.outage().is_none();
+                    let is_current = service.managers.any_serving() && self.board.statuses.outage().is_none();
                     let state = match &self.pbx_domain {
                         _ if !is_current => "outdated",
-                        Some(domain) if self.pages.pbx_outages.affect(&self.pages.service, domain).await => "pbx-down",
+                        Some(domain) if self.visitor.pages.pbx_outages.affect(service, domain).await => "pbx-down",
                         _ => CURRENT,
                     };
                     if now >= self.beat_at || state != self.reported {
@@ -186,8 +186,8 @@ impl Live {
                         return Some(format!("event: beat\ndata: {state}\n\n"));
                     }
                     // The stream lasts while the check fails, as a subscription does.
-                    let Visitor { caller, session, .. } = &self.visitor;
-                    if !lasts(&self.pages, RequestKind::Read, caller, session).await.unwrap_or(true) {
+                    let Visitor { pages, caller, session, .. } = &self.visitor;
+                    if !lasts(pages, RequestKind::Read, caller, session).await.unwrap_or(true) {
                         // The browser learns of the end when it reconnects.
                         self.ends_at = now;
                         return Some("retry: 100\n\n".to_owned());

@@ -184,7 +184,7 @@ async fn events(pages: Shared, visitor: Visitor, headers: HeaderMap, query: Fiel
         .extend(present(everybody?.people).iter().map(|person| PresentityKey::restored(&person.address)));
     addresses.extend_from_slice(&slots);
     let board = Board::open(&pages, caller, distinct(addresses), slots).await?;
-    board.events(pages.0, visitor, &query)
+    board.events(visitor, &query)
 }
 
 /// Returns whether the directory has more people than the stream follows.
@@ -211,7 +211,7 @@ async fn extensions(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
 /// Sets the status of the chosen people. The query is that of the page to return to.
 async fn set_statuses(pages: Shared, visitor: Visitor, query: Fields, body: Bytes) -> Answer {
     let caller = visitor.logged_in()?;
-    let fields = Fields::of_form(&pages, &visitor, &body)?;
+    let fields = Fields::of_form(&visitor, &body)?;
     let chosen = fields.all("who").map(|name| pages.service.addresses.user_for(caller, name));
     let chosen = distinct(chosen.collect::<Result<_, _>>()?);
     if chosen.is_empty() || chosen.len() > MAX_CHANGES {

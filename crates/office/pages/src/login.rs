@@ -68,23 +68,23 @@ struct LoginPage {
     has_expired: bool,
 }
 
-async fn form(pages: Shared, visitor: Visitor, query: Fields) -> Response {
-    let page = page(&pages, &visitor, local(query.get("next"))).await;
-    (guest_cookie(&pages, &visitor), rendered(&LoginPage { has_expired: visitor.has_expired, ..page }))
+async fn form(visitor: Visitor, query: Fields) -> Response {
+    let page = page(&visitor, local(query.get("next"))).await;
+    (guest_cookie(&visitor), rendered(&LoginPage { has_expired: visitor.has_expired, ..page }))
         .into_response()
 }
 
 async fn log_in(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
-    let fields = session_form(&pages, &visitor, &body)?;
+    let fields = session_form(&visitor, &body)?;
     let (account, token, next) = (fields.get("account"), fields.get("token"), local(fields.get("next")));
     let mut is_proven = false;
     let logged_in = async {
         let (user, how) = match token.is_empty() {
             true => password::check(&pages.service, &visitor.caller, account, fields.get("password")).await?,
-            false => (by_token(&pages, &visitor, token).await?, "token"),
+            false => (by_token(&visitor, token).await?, "token"),
         };
         is_proven = true;
-        continue_session(&pages, &visitor, user, how, next).await
+        continue_session(&visitor, user, how, next).await
     };
     let error = match logged_in.await {
         Ok(response) => return Ok(response),
@@ -103,30 +103,24 @@ async fn log_in(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
         403 if is_proven => problem(&error),
         _ => explained(&error).1,
     };
-    let page = LoginPage { problem, account: account.to_owned(), ..page(&pages, &visitor, next).await };
+    let page = LoginPage { problem, account: account.to_owned(), ..page(&visitor, next).await };
     Ok(error.with_body(rendered(&page)))
 }
 
-async fn log_out(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
+async fn log_out(visitor: Visitor, body: Bytes) -> Answer {
     if visitor.session.user == User::Guest {
         return Ok(see_other("/login"));
     }
-    session_form(&pages, &visitor, &body)?;
+    session_form(&visitor, &body)?;
     let removal = [(header::SET_COOKIE, removal(visitor.is_https))];
-    let Err(error) = end_session(&pages, &visitor).await else {
+    let Err(error) = end_session(&visitor).await else {
         return Ok((removal, see_other("/login")).into_response());
     };
     Ok(error.with_body((removal, refusal_page(t("login-out-here"), t("login-out-here-text")))))
 }
 
 /// Keeps the session that the user has lately begun in another tab, so that its forms stay valid. Otherwise begins a session.
-async fn continue_session(
-    pages: &Pages,
-    visitor: &Visitor,
-    user: User,
-    how: &str,
-    next: &str,
-) -> ApiResult<Response> {
+async fn continue_session(visitor: &Visitor, user: User, how: &str, next: &str) -> ApiResult<Response> {
     let is_same = match (&visitor.session.user, &user) {
         (User::Account(present, _), User::Account(new, _)) => present == new,
         (present, new) => present == new,
@@ -134,14 +128,14 @@ async fn continue_session(
     let is_recent = visitor.session.seconds_left(unix_now()) > LIFETIME * 3 / 4;
     match is_same
         && is_recent
-        && lasts(pages, RequestKind::Write, &visitor.caller, &visitor.session).await.unwrap_or(false)
+        && lasts(&visitor.pages, RequestKind::Write, &visitor.caller, &visitor.session).await.unwrap_or(false)
     {
         true => Ok(see_other(menu::landing(&visitor.caller, next))),
         false => {
-            let response = begin_session(pages, visitor, user, how, next).await?;
+            let response = begin_session(visitor, user, how, next).await?;
             if visitor.session.is_stored {
                 // After a failure the replaced session is listed until it expires.
-                let _ = end_session(pages, visitor).await;
+                let _ = end_session(visitor).await;
             }
             Ok(response)
         }
@@ -149,39 +143,35 @@ async fn continue_session(
 }
 
 /// Begins the session of a user who is proven, and leads to `next`, or else to the page of the role.
-async fn begin_session(
-    pages: &Pages,
-    visitor: &Visitor,
-    user: User,
-    how: &str,
-    next: &str,
-) -> ApiResult<Response> {
-    let mut session = pages.sessions.begin(user, unix_now());
+async fn begin_session(visitor: &Visitor, user: User, how: &str, next: &str) -> ApiResult<Response> {
+    let mut session = visitor.pages.sessions.begin(user, unix_now());
     if let User::StoredToken(key) = session.user
-        && let Some(holder) = pages.service.gate.identify_key(key, visitor.caller.clone()).await?
+        && let Some(holder) = visitor.pages.service.gate.identify_key(key, visitor.caller.clone()).await?
         && matches!(holder.rights, Some(Rights::Screen(_)))
     {
         session = session.for_screen(unix_now());
     }
-    session.is_stored = store(pages, visitor, &session, how).await?;
+    session.is_stored = store(visitor, &session, how).await?;
     let first = match next {
-        "" => match identify(pages, RequestKind::Read, &visitor.caller, &session).await {
+        "" => match identify(&visitor.pages, RequestKind::Read, &visitor.caller, &session).await {
             Ok(found) => found.map_or("/login", |found| menu::home(&found.caller)),
             // The operator's token opens the state of the cluster also while no manager answers.
-            Err(_) => stated_caller(pages, &session, &visitor.caller).as_ref().map_or("/home", menu::home),
+            Err(_) => {
+                stated_caller(&visitor.pages, &session, &visitor.caller).as_ref().map_or("/home", menu::home)
+            }
         },
         next if !session.is_stored => next,
-        next => match identify(pages, RequestKind::Read, &visitor.caller, &session).await {
+        next => match identify(&visitor.pages, RequestKind::Read, &visitor.caller, &session).await {
             Ok(Some(found)) => menu::landing(&found.caller, next),
             _ => next,
         },
     };
-    Ok(([(header::SET_COOKIE, pages.sessions.cookie(&session, visitor.is_https))], see_other(first))
+    Ok(([(header::SET_COOKIE, visitor.pages.sessions.cookie(&session, visitor.is_https))], see_other(first))
         .into_response())
 }
 
 /// Stores the session of a person, so that it can be listed and ended. Returns whether the session is stored.
-async fn store(pages: &Pages, visitor: &Visitor, session: &Session, how: &str) -> ApiResult<bool> {
+async fn store(visitor: &Visitor, session: &Session, how: &str) -> ApiResult<bool> {
     let (address, has_proof) = match &session.user {
         User::Account(address, _) => (address, true),
         User::Person(address) => (address, false),
@@ -196,15 +186,21 @@ async fn store(pages: &Pages, visitor: &Visitor, session: &Session, how: &str) -
         ..session.credential()
     };
     let caller = Caller::user(visitor.caller.peer, address.clone());
-    match pages.service.credentials.store_credential(&caller, of_domain(address.domain()), credential).await {
+    match visitor
+        .pages
+        .service
+        .credentials
+        .store_credential(&caller, of_domain(address.domain()), credential)
+        .await
+    {
         // The upgrade is not finished.
         Err(error) if has_proof && error.status() == StatusCode::CONFLICT => Ok(false),
         stored => stored.map(|_| true),
     }
 }
 
-async fn end_session(pages: &Pages, visitor: &Visitor) -> ApiResult<()> {
-    let (service, Visitor { caller, session, .. }) = (&pages.service, visitor);
+async fn end_session(visitor: &Visitor) -> ApiResult<()> {
+    let (service, Visitor { caller, session, .. }) = (&visitor.pages.service, visitor);
     service.gate.count(RequestKind::Write, caller)?;
     let Some(address) = caller.own_address().filter(|_| session.is_stored) else {
         // A copy of the cookie may have been renewed just now, by an instance whose clock is ahead.
@@ -226,30 +222,30 @@ async fn end_session(pages: &Pages, visitor: &Visitor) -> ApiResult<()> {
     }
 }
 
-async fn page(pages: &Pages, visitor: &Visitor, next: &str) -> LoginPage {
+async fn page(visitor: &Visitor, next: &str) -> LoginPage {
     LoginPage {
         frame: visitor.frame(),
-        sign_on_tenants: provider::count(pages).await,
+        sign_on_tenants: provider::count(&visitor.pages).await,
         wants_token: next.starts_with("/operator"),
         next: next.to_owned(),
         account: String::new(),
-        example: pages.service.addresses.example(&visitor.caller, "alice"),
+        example: visitor.pages.service.addresses.example(&visitor.caller, "alice"),
         problem: String::new(),
         has_expired: false,
     }
 }
 
 /// Returns the cookie that the token of a guest's form belongs to.
-fn guest_cookie(pages: &Pages, visitor: &Visitor) -> [(header::HeaderName, String); 1] {
-    [(header::SET_COOKIE, pages.sessions.cookie(&visitor.session, visitor.is_https))]
+fn guest_cookie(visitor: &Visitor) -> [(header::HeaderName, String); 1] {
+    [(header::SET_COOKIE, visitor.pages.sessions.cookie(&visitor.session, visitor.is_https))]
 }
 
 /// Parses a form that begins or ends a session. A form of another site arrives without the cookie, and must not replace the browser's session.
 /// An own form needs no token, because another tab may have replaced the cookie.
-fn session_form(pages: &Pages, visitor: &Visitor, body: &[u8]) -> Result<Fields, Refusal> {
+fn session_form(visitor: &Visitor, body: &[u8]) -> Result<Fields, Refusal> {
     match visitor.is_from_own_page {
         true => Ok(Fields::parse(body)),
-        false => Fields::of_form(pages, visitor, body).map_err(|_| Refusal::Forged),
+        false => Fields::of_form(visitor, body).map_err(|_| Refusal::Forged),
     }
 }
 
@@ -277,15 +273,15 @@ fn local(next: &str) -> &str {
     if is_local && next.bytes().all(|byte| byte.is_ascii_graphic()) { next } else { "" }
 }
 
-async fn by_token(pages: &Pages, visitor: &Visitor, token: &str) -> ApiResult<User> {
-    if pages.service.gate.access.tokens.is_empty() && !token.starts_with(TOKEN_PREFIX) {
+async fn by_token(visitor: &Visitor, token: &str) -> ApiResult<User> {
+    if visitor.pages.service.gate.access.tokens.is_empty() && !token.starts_with(TOKEN_PREFIX) {
         return Err(ApiError::no_tokens());
     }
-    let caller = pages.service.gate.identify_by(token, visitor.caller.clone()).await?;
+    let caller = visitor.pages.service.gate.identify_by(token, visitor.caller.clone()).await?;
     info!(client = %visitor.caller.ip(), "A browser logged in with a token");
     Ok(match caller.token {
         Some(TokenId::Stored(key)) => User::StoredToken(key),
-        _ => User::Token(pages.sessions.fingerprint(&tokens::hash(token))),
+        _ => User::Token(visitor.pages.sessions.fingerprint(&tokens::hash(token))),
     })
 }
 

@@ -130,20 +130,20 @@ struct Watching {
     is_named: bool,
 }
 
-pub async fn me(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
+pub async fn me(visitor: Visitor, query: Fields) -> Answer {
     let caller = visitor.logged_in()?;
     let Some(me) = caller.own_address() else {
         // Such a token has no status of its own.
         return Ok(see_other("/reception"));
     };
-    let page = page(&pages, &visitor, me, query.get("done"), Refused::default()).await?;
+    let page = page(&visitor, me, query.get("done"), Refused::default()).await?;
     Ok(rendered(&page).into_response())
 }
 
 pub async fn other(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
     let who = pages.service.addresses.user_for(visitor.logged_in()?, query.get("of"))?;
     visitor.log_exception("person");
-    let page = page(&pages, &visitor, &who, query.get("done"), Refused::default()).await?;
+    let page = page(&visitor, &who, query.get("done"), Refused::default()).await?;
     Ok(rendered(&page).into_response())
 }
 
@@ -156,14 +156,8 @@ pub async fn export(pages: Shared, visitor: Visitor) -> Answer {
     Ok(export_person(&pages.service, caller, me).await?)
 }
 
-async fn page(
-    pages: &Pages,
-    visitor: &Visitor,
-    who: &PresentityKey,
-    done: &str,
-    refused: Refused,
-) -> ApiResult<PersonPage> {
-    let (service, caller) = (&pages.service, &visitor.caller);
+async fn page(visitor: &Visitor, who: &PresentityKey, done: &str, refused: Refused) -> ApiResult<PersonPage> {
+    let (service, caller) = (&visitor.pages.service, &visitor.caller);
     // Directly after a change another manager might still have the old state.
     let (state, sources, watchers, history, (named, is_open_to_colleagues), mut calls, mut calendar, details) =
         tokio::try_join!(
@@ -189,7 +183,7 @@ async fn page(
     let (decision, names, is_pbx_down) = tokio::join!(
         service.statuses.decide(caller, who, String::new()),
         ColleagueNames::read(service, caller, who, &addresses),
-        pages.pbx_outages.affect(service, who.domain()),
+        visitor.pages.pbx_outages.affect(service, who.domain()),
     );
     calls.names = names;
     let next_call = NextCall {
@@ -335,7 +329,7 @@ impl PersonPage {
 
 pub async fn set_status(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
     let caller = visitor.logged_in()?;
-    let fields = Fields::of_form(&pages, &visitor, &body)?;
+    let fields = Fields::of_form(&visitor, &body)?;
     let who = user_of_form(&pages, caller, &fields)?;
     let change = async {
         let change = StatusChange::parse(&fields)?;
@@ -352,7 +346,7 @@ pub async fn set_status(pages: Shared, visitor: Visitor, body: Bytes) -> Answer 
         Ok(Status::Available) => Ok(see_other(&back(caller, &who, "available"))),
         Ok(_) => Ok(see_other(&back(caller, &who, "status"))),
         Err(error) if matches!(error.status(), StatusCode::BAD_REQUEST | StatusCode::PAYLOAD_TOO_LARGE) => {
-            Refused::by(fields, &error).show(&pages, &visitor, &who, error).await
+            Refused::by(fields, &error).show(&visitor, &who, error).await
         }
         Err(error) => Err(error.into()),
     }
@@ -373,20 +367,14 @@ impl Refused {
     }
 
     /// Shows the page with the problem, and with what was typed.
-    pub async fn show(
-        self,
-        pages: &Pages,
-        visitor: &Visitor,
-        who: &PresentityKey,
-        error: ApiError,
-    ) -> Answer {
-        Ok(error.with_body(rendered(&page(pages, visitor, who, "", self).await?)))
+    pub async fn show(self, visitor: &Visitor, who: &PresentityKey, error: ApiError) -> Answer {
+        Ok(error.with_body(rendered(&page(visitor, who, "", self).await?)))
     }
 }
 
 pub async fn set_watcher(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
     let caller = visitor.logged_in()?;
-    let fields = Fields::of_form(&pages, &visitor, &body)?;
+    let fields = Fields::of_form(&visitor, &body)?;
     let who = user_of_form(&pages, caller, &fields)?;
     let watcher = pages.service.addresses.user_for(caller, fields.get("watcher"))?;
     let approval = Approval::parse(fields.get("do"))

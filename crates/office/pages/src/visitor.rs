@@ -40,6 +40,8 @@ const OUTAGE_TIME: Duration = Duration::from_millis(500);
 /// The sender of a request.
 #[derive(Clone)]
 pub struct Visitor {
+    /// The pages that serve the request.
+    pub pages: Arc<Pages>,
     pub caller: Caller,
     pub session: Session,
     /// The browser sent a session that is invalid or has ended.
@@ -77,7 +79,7 @@ pub type Answer = Result<Response, Refusal>;
 
 impl Visitor {
     /// Identifies the sender of a request. The sender of a session that has ended is a guest.
-    pub async fn of(pages: &Pages, request: &mut Parts) -> ApiResult<Visitor> {
+    pub async fn of(pages: &Arc<Pages>, request: &mut Parts) -> ApiResult<Visitor> {
         let (cookies, guest) = (cookies(&request.headers), Caller::guest(&request.extensions)?);
         let mut known = None;
         if let Some(session) = pages.sessions.read(&cookies, unix_now()) {
@@ -112,6 +114,7 @@ impl Visitor {
             && request.uri.path() != "/operator/customers"
             && pages.service.addresses.domains.is_suspended(query.get("domain"));
         Ok(Visitor {
+            pages: pages.clone(),
             is_about_suspended,
             caller,
             session,
@@ -291,9 +294,9 @@ impl Fields {
     }
 
     /// Parses a form, and checks that it belongs to the visitor's session.
-    pub fn of_form(pages: &Pages, visitor: &Visitor, body: &[u8]) -> Result<Fields, Refusal> {
+    pub fn of_form(visitor: &Visitor, body: &[u8]) -> Result<Fields, Refusal> {
         let fields = Fields::parse(body);
-        match pages.sessions.is_form_token(&visitor.session, fields.get("form")) {
+        match visitor.pages.sessions.is_form_token(&visitor.session, fields.get("form")) {
             true => Ok(fields),
             // The form is older than the session.
             false if visitor.has_expired => Err(visitor.must_log_in()),

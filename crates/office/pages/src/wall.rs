@@ -124,7 +124,7 @@ pub fn events_path<'a>(addresses: impl IntoIterator<Item = &'a str>) -> String {
 }
 
 pub async fn page(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
-    may_watch(&pages, &visitor)?;
+    may_watch(&visitor)?;
     let of = addresses(&query);
     if of.iter().any(|address| catalogue::is_list_name(address.split('@').next().unwrap_or_default())) {
         visitor.logged_in()?;
@@ -185,9 +185,11 @@ async fn departments(pages: &Pages, caller: &Caller) -> Vec<v1::Department> {
 }
 
 /// Where reading needs no token, the wallboard needs no log-in.
-fn may_watch(pages: &Pages, visitor: &Visitor) -> Result<(), Refusal> {
+fn may_watch(visitor: &Visitor) -> Result<(), Refusal> {
     match visitor.session.user {
-        User::Guest if pages.service.gate.access.is_open_to(&visitor.caller) && !visitor.has_expired => {
+        User::Guest
+            if visitor.pages.service.gate.access.is_open_to(&visitor.caller) && !visitor.has_expired =>
+        {
             Ok(())
         }
         _ => visitor.logged_in().map(drop),
@@ -217,11 +219,11 @@ pub fn groups(selection: &Selection, search: &str, status: &str) -> Vec<ShownGro
 }
 
 pub async fn events(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
-    may_watch(&pages, &visitor).map_err(|_| no_log_in())?;
+    may_watch(&visitor).map_err(|_| no_log_in())?;
     let of = addresses(&query);
     let caller = reader(&visitor.caller, query.get("domain"), &of);
     let selection = Selection::of_stream(&pages, &caller, &of).await?;
-    selection.board.events(pages.0, visitor, &query)
+    selection.board.events(visitor, &query)
 }
 
 #[cfg(test)]

@@ -52,7 +52,7 @@ pub async fn page(visit: Visit) -> Answer {
 }
 
 pub async fn export(visit: Visit) -> Answer {
-    Ok(audit_table(&visit.pages.service, visit.caller(), request(&visit, 0)?).await?)
+    Ok(audit_table(&visit.visitor.pages.service, visit.caller(), request(&visit, 0)?).await?)
 }
 
 /// Returns an entry with its detail in the words of the pages. `what` stays, because the search and the export have that text.

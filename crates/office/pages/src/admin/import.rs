@@ -76,9 +76,9 @@ pub async fn send(visit: Visit, headers: HeaderMap, body: Body) -> Answer {
         Ok(upload) => upload,
         Err(error) => return show(&visit, Form::refused(Fields::default(), error), None).await,
     };
-    let fields = Fields::of_form(&visit.pages, &visit.visitor, upload.fields.as_bytes())?;
+    let fields = Fields::of_form(&visit.visitor, upload.fields.as_bytes())?;
     // An upload may take minutes, in which the session can end.
-    if !lasts(&visit.pages, RequestKind::Write, visit.caller(), &visit.visitor.session).await? {
+    if !lasts(&visit.visitor.pages, RequestKind::Write, visit.caller(), &visit.visitor.session).await? {
         return Err(ApiError::forbidden(
             "the log-in or its rights have ended during the upload",
             "log in again",

@@ -29,7 +29,7 @@ pub(super) async fn page(visit: Visit) -> Answer {
 }
 
 pub(super) async fn download(visit: Visit, body: Bytes) -> Answer {
-    let fields = Fields::of_form(&visit.pages, &visit.visitor, &body)?;
+    let fields = Fields::of_form(&visit.visitor, &body)?;
     let (caller, domain) = company(&visit).await?;
     let wanted = NewInvitations {
         domain,

@@ -110,7 +110,7 @@ impl Editor for ListsEditor {
         let unchanged = Conditional::if_revision(fields.get("revision"));
         if fields.get("do") == "remove" {
             policy::remove_list(visit.api(), caller, unchanged, PresentityPath(list.clone())).await?;
-            visit.pages.service.streams.lists.forget(&list);
+            visit.service().streams.lists.forget(&list);
             return Ok(Outcome::done(Done::Removed, PATH, &[domain]));
         }
         if is_new
@@ -130,7 +130,7 @@ impl Editor for ListsEditor {
                 .await?
                 .0
                 .warning;
-        visit.pages.service.streams.lists.forget(&list);
+        visit.service().streams.lists.forget(&list);
         Ok(Outcome::saved(&warning, PATH, &[domain, ("list", list.as_str())]))
     }
 }

@@ -92,7 +92,7 @@ trait Editor: 'static {
 fn editor<E: Editor>() -> MethodRouter<Arc<Pages>> {
     let show = |visit: Visit| async move { E::show(&visit, Form::after(&visit.query)).await };
     let change = |visit: Visit, body: Bytes| async move {
-        let fields = Fields::of_form(&visit.pages, &visit.visitor, &body)?;
+        let fields = Fields::of_form(&visit.visitor, &body)?;
         let mut form = match E::change(&visit, &fields).await {
             Ok(Outcome::SeeOther(path)) => return Ok(see_other(&visit.with_domain(path))),
             Ok(Outcome::Show(form)) => *form,
@@ -109,7 +109,6 @@ fn editor<E: Editor>() -> MethodRouter<Arc<Pages>> {
 
 /// A request of an administrator or an operator. Other visitors are refused before the body is read.
 struct Visit {
-    pages: Arc<Pages>,
     visitor: Visitor,
     /// The visitor. An operator is limited to the tenant of `domain` in the query.
     caller: Caller,
@@ -137,18 +136,18 @@ impl FromRequestParts<Arc<Pages>> for Visit {
         if is_of_customer && caller.rights == Some(Rights::Everything) {
             caller = pages.service.gate.within_tenant(caller, query.get("domain")).await?;
         }
-        Ok(Visit { pages: pages.clone(), visitor, caller, query })
+        Ok(Visit { visitor, caller, query })
     }
 }
 
 impl Visit {
     fn service(&self) -> &ApiService {
-        &self.pages.service
+        &self.visitor.pages.service
     }
 
     /// Returns the first argument of the handlers of the JSON API, for the checks and warnings that only they have.
     fn api(&self) -> Shared {
-        State(self.pages.service.clone())
+        State(self.visitor.pages.service.clone())
     }
 
     fn caller(&self) -> &Caller {

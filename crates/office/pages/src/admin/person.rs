@@ -227,7 +227,7 @@ impl Editor for PersonEditor {
 
 pub async fn export(visit: Visit) -> Answer {
     let address = visit.service().addresses.user_for(visit.caller(), visit.query.get("of"))?;
-    Ok(export_person(&visit.pages.service, visit.caller(), &address).await?)
+    Ok(export_person(&visit.visitor.pages.service, visit.caller(), &address).await?)
 }
 
 /// Returns the entry that `merge` in the query names, and what a merge with that entry would keep.

@@ -67,25 +67,21 @@ pub async fn page(pages: Shared, visitor: Visitor, headers: HeaderMap, query: Fi
         "pickup" => t("colleagues-picking-up").to_string(),
         _ => String::new(),
     };
-    let page = DetailsPage::of(&pages, &visitor, &headers, &who).await?;
+    let page = DetailsPage::of(&visitor, &headers, &who).await?;
     Ok(rendered(&DetailsPage { done, ..page }).into_response())
 }
 
 impl DetailsPage {
-    async fn of(
-        pages: &Pages,
-        visitor: &Visitor,
-        headers: &HeaderMap,
-        who: &PresentityKey,
-    ) -> ApiResult<DetailsPage> {
-        let service = &pages.service;
+    async fn of(visitor: &Visitor, headers: &HeaderMap, who: &PresentityKey) -> ApiResult<DetailsPage> {
+        let service = &visitor.pages.service;
         let caller = &visitor.caller;
         let own_pbx = async {
             let own = caller.own_address().filter(|own| *own != who && own.domain() == who.domain())?;
             service.people.get(caller, own).await.ok()
         };
         let may_set_status = service.statuses.may_choose(caller, who);
-        let (found, pbx, may_set_status) = tokio::join!(one(pages, caller, who), own_pbx, may_set_status);
+        let (found, pbx, may_set_status) =
+            tokio::join!(one(&visitor.pages, caller, who), own_pbx, may_set_status);
         let (subject, shown) = found?;
         let pbx = pbx.unwrap_or_default();
         let can_call = pbx.can_call && !dialling::would_fail(service, caller, &pbx, &number(&shown)).await;
@@ -171,18 +167,18 @@ async fn meant(pages: &Pages, caller: &Caller, who: &PresentityKey, fields: &Fie
 }
 
 pub async fn set_status(pages: Shared, visitor: Visitor, headers: HeaderMap, body: Bytes) -> Answer {
-    let (fields, who) = form(&pages, &visitor, &body)?;
+    let (fields, who) = form(&visitor, &body)?;
     let set = async {
         let change = StatusChange::parse(&fields)?;
         meant(&pages, &visitor.caller, &who, &fields).await?;
         change.apply(&pages, &visitor.caller, &who).await
     };
-    after(&pages, &visitor, &headers, &who, set.await.map(|()| "status")).await
+    after(&visitor, &headers, &who, set.await.map(|()| "status")).await
 }
 
 /// Lets the phone of the visitor ring, and the PBX then dial the person or pick up the call that rings there.
 pub async fn call(pages: Shared, visitor: Visitor, headers: HeaderMap, body: Bytes) -> Answer {
-    let (fields, who) = form(&pages, &visitor, &body)?;
+    let (fields, who) = form(&visitor, &body)?;
     let caller = &visitor.caller;
     let is_pickup = fields.get("do") == "pickup";
     let started = async {
@@ -199,12 +195,12 @@ pub async fn call(pages: Shared, visitor: Visitor, headers: HeaderMap, body: Byt
         pages.service.pbxs.start_call(caller, own, number(&shown), is_pickup).await?;
         Ok(if is_pickup { "pickup" } else { "call" })
     };
-    after(&pages, &visitor, &headers, &who, started.await).await
+    after(&visitor, &headers, &who, started.await).await
 }
 
 /// Changes only the cookie, so a screen may do it too.
 pub async fn set_favourite(pages: Shared, visitor: Visitor, headers: HeaderMap, body: Bytes) -> Answer {
-    let (fields, who) = form(&pages, &visitor, &body)?;
+    let (fields, who) = form(&visitor, &body)?;
     pages.service.gate.count(RequestKind::Read, &visitor.caller)?;
     let mut favourites = favourites(&headers);
     favourites.retain(|address| address != who.as_str());
@@ -216,34 +212,28 @@ pub async fn set_favourite(pages: Shared, visitor: Visitor, headers: HeaderMap, 
         Ok(cookie) => (Ok(""), Some(cookie)),
         Err(error) => (Err(error), None),
     };
-    let mut response = after(&pages, &visitor, &headers, &who, done).await?;
+    let mut response = after(&visitor, &headers, &who, done).await?;
     response.headers_mut().extend(cookie.map(|cookie| (header::SET_COOKIE, cookie)));
     Ok(response)
 }
 
 /// Returns the fields of a form, and the person whom it is about.
-fn form(pages: &Pages, visitor: &Visitor, body: &[u8]) -> Result<(Fields, PresentityKey), Refusal> {
+fn form(visitor: &Visitor, body: &[u8]) -> Result<(Fields, PresentityKey), Refusal> {
     let caller = visitor.logged_in()?;
-    let fields = Fields::of_form(pages, visitor, body)?;
-    let who = pages.service.addresses.user_for(caller, fields.get("who"))?;
+    let fields = Fields::of_form(visitor, body)?;
+    let who = visitor.pages.service.addresses.user_for(caller, fields.get("who"))?;
     Ok((fields, who))
 }
 
 /// Leads back to the details of the person, or shows them with the problem.
-async fn after(
-    pages: &Pages,
-    visitor: &Visitor,
-    headers: &HeaderMap,
-    who: &PresentityKey,
-    done: ApiResult<&str>,
-) -> Answer {
+async fn after(visitor: &Visitor, headers: &HeaderMap, who: &PresentityKey, done: ApiResult<&str>) -> Answer {
     let error = match done {
         Ok(done) => {
             return Ok(see_other(&format!("/reception/person?of={}&done={done}", escape(who.as_str()))));
         }
         Err(error) => error,
     };
-    match DetailsPage::of(pages, visitor, headers, who).await {
+    match DetailsPage::of(visitor, headers, who).await {
         Ok(page) => {
             let page = rendered(&DetailsPage { problem: explained(&error).1, ..page });
             Ok(error.with_body(page))

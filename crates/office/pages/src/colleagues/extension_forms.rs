@@ -19,7 +19,7 @@ use crate::visitor::{Answer, Fields, Visitor, see_other};
 use crate::{Pages, Shared};
 
 pub(super) async fn submit(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
-    let fields = Fields::of_form(&pages, &visitor, &body)?;
+    let fields = Fields::of_form(&visitor, &body)?;
     if !matches!(fields.get("do"), "add" | "remove") {
         return set_statuses(pages, visitor, Fields::default(), body).await;
     }

@@ -9,12 +9,12 @@ use placement::PresentityKey;
 use proto::{op, v1};
 
 use super::{begin_session, invitation, problem};
+use crate::Shared;
 use crate::frame::Frame;
 use crate::language::{Phrase, t};
 use crate::session::User;
 use crate::view::Moment;
 use crate::visitor::{Answer, Fields, Refusal, Visitor, rendered, see_other};
-use crate::{Pages, Shared};
 
 #[derive(Template)]
 #[template(path = "login_account.html")]
@@ -37,39 +37,39 @@ struct SessionRow {
     is_current: bool,
 }
 
-pub async fn page(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
+pub async fn page(visitor: Visitor, query: Fields) -> Answer {
     let notice = match query.get("done") {
         "password" => t("account-password-changed").into(),
         "session" => t("account-session-ended").into(),
         "sessions" => t("account-sessions-ended").into(),
         _ => String::new(),
     };
-    Ok(rendered(&AccountPage { notice, ..account_page(&pages, &visitor).await? }).into_response())
+    Ok(rendered(&AccountPage { notice, ..account_page(&visitor).await? }).into_response())
 }
 
-pub async fn set_password(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
-    let (fields, address) = (Fields::of_form(&pages, &visitor, &body)?, own_address(&visitor)?);
+pub async fn set_password(visitor: Visitor, body: Bytes) -> Answer {
+    let (fields, address) = (Fields::of_form(&visitor, &body)?, own_address(&visitor)?);
     let present =
         v1::CheckPasswordRequest { account: address.to_string(), password: fields.get("present").to_owned() };
     let request = v1::SetPasswordRequest { present: Some(present), ..Default::default() };
-    let error = match invitation::store_password(&pages, &visitor, address, &fields, request).await {
+    let error = match invitation::store_password(&visitor, address, &fields, request).await {
         // A new password ends all sessions of the person, also this session.
         Ok(()) => {
             let user = User::Person(address.clone());
-            return Ok(begin_session(&pages, &visitor, user, "password", "/account?done=password").await?);
+            return Ok(begin_session(&visitor, user, "password", "/account?done=password").await?);
         }
         Err(error) if error.status() == StatusCode::NOT_FOUND => {
             ApiError::forbidden(reasons::login_present_wrong(), reasons::login_not_of_phone())
         }
         Err(error) => error,
     };
-    let page = AccountPage { problem: problem(&error), ..account_page(&pages, &visitor).await? };
+    let page = AccountPage { problem: problem(&error), ..account_page(&visitor).await? };
     Ok(error.with_body(rendered(&page)))
 }
 
 /// Ends the session with the id in the form, or else all sessions but the visitor's.
 pub async fn end_sessions(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
-    let (fields, address) = (Fields::of_form(&pages, &visitor, &body)?, own_address(&visitor)?);
+    let (fields, address) = (Fields::of_form(&visitor, &body)?, own_address(&visitor)?);
     let service = &pages.service;
     let id = fields.get("id");
     let current = visitor.session.credential().key;
@@ -92,8 +92,8 @@ pub async fn end_sessions(pages: Shared, visitor: Visitor, body: Bytes) -> Answe
     Ok(see_other(if id.is_empty() { "/account?done=sessions" } else { "/account?done=session" }))
 }
 
-async fn account_page(pages: &Pages, visitor: &Visitor) -> Result<AccountPage, Refusal> {
-    let (service, caller, address) = (&pages.service, &visitor.caller, own_address(visitor)?);
+async fn account_page(visitor: &Visitor) -> Result<AccountPage, Refusal> {
+    let (service, caller, address) = (&visitor.pages.service, &visitor.caller, own_address(visitor)?);
     let (details, sessions) =
         tokio::try_join!(service.people.get(caller, address), service.credentials.sessions(caller, address))?;
     let own =

@@ -12,11 +12,11 @@ use placement::PresentityKey;
 use proto::{op, v1};
 
 use super::{begin_session, guest_cookie, new_password, password, problem, session_form};
+use crate::Shared;
 use crate::frame::Frame;
 use crate::language::t;
 use crate::session::User;
 use crate::visitor::{Answer, Fields, Visitor, refusal_page, rendered};
-use crate::{Pages, Shared};
 
 /// The name of a session that began when an invitation set a password.
 pub const BY_INVITATION: &str = "invitation";
@@ -34,34 +34,33 @@ pub async fn form(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
     let code = query.get("code");
     let Some(holder) = pages.service.gate.invited(&visitor.caller, code).await? else { return Ok(gone()) };
     let page = InvitationPage { frame: visitor.frame(), code, holder, problem: String::new() };
-    Ok((guest_cookie(&pages, &visitor), rendered(&page)).into_response())
+    Ok((guest_cookie(&visitor), rendered(&page)).into_response())
 }
 
 pub async fn set_password(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
-    let fields = session_form(&pages, &visitor, &body)?;
+    let fields = session_form(&visitor, &body)?;
     let code = fields.get("code");
     let Some(holder) = pages.service.gate.invited(&visitor.caller, code).await? else { return Ok(gone()) };
     let address = PresentityKey::restored(&holder.address);
     let request =
         v1::SetPasswordRequest { invitation: tokens::hash(code).to_vec().into(), ..Default::default() };
-    if let Err(error) = store_password(&pages, &visitor, &address, &fields, request).await {
-        return Ok(refused(&pages, &visitor, code, holder, error));
+    if let Err(error) = store_password(&visitor, &address, &fields, request).await {
+        return Ok(refused(&visitor, code, holder, error));
     }
-    Ok(begin_session(&pages, &visitor, User::Person(address), BY_INVITATION, "").await?)
+    Ok(begin_session(&visitor, User::Person(address), BY_INVITATION, "").await?)
 }
 
 /// Stores the new password of a form. `proof` has the invitation or the present password.
 pub async fn store_password(
-    pages: &Pages,
     visitor: &Visitor,
     address: &PresentityKey,
     fields: &Fields,
     proof: v1::SetPasswordRequest,
 ) -> ApiResult<()> {
-    let managers = &pages.service.managers;
+    let managers = &visitor.pages.service.managers;
     let request = v1::SetPasswordRequest { password: new_password(fields)?, ..proof };
     let holder = password::attempt(
-        &pages.service,
+        &visitor.pages.service,
         &visitor.caller,
         address,
         managers.perform::<op::SetPassword>(&visitor.caller, request),
@@ -71,15 +70,9 @@ pub async fn store_password(
     Ok(())
 }
 
-pub fn refused(
-    pages: &Pages,
-    visitor: &Visitor,
-    code: &str,
-    holder: v1::Holder,
-    error: ApiError,
-) -> Response {
+pub fn refused(visitor: &Visitor, code: &str, holder: v1::Holder, error: ApiError) -> Response {
     let page = InvitationPage { frame: visitor.frame(), code, holder, problem: problem(&error) };
-    error.with_body((guest_cookie(pages, visitor), rendered(&page)))
+    error.with_body((guest_cookie(visitor), rendered(&page)))
 }
 
 fn gone() -> Response {

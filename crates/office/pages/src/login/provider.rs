@@ -66,7 +66,7 @@ fn count_among(tenants: &[v1::ShownTenant]) -> usize {
 }
 
 pub async fn begin(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
-    let fields = session_form(&pages, &visitor, &body)?;
+    let fields = session_form(&visitor, &body)?;
     let (service, next, code) = (&pages.service, local(fields.get("next")), fields.get("code"));
     let request = v1::BeginLoginRequest {
         of: fields.get("of").to_owned(),
@@ -79,9 +79,9 @@ pub async fn begin(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
     };
     // A slow provider is slow for every manager, so the next manager is not asked.
     let ask = service.managers.read::<op::BeginLogin>(request);
-    let begun = match limited(&pages, &visitor, ask).await {
+    let begun = match limited(&visitor, ask).await {
         Ok(begun) => begun,
-        Err(error) => return Ok(refused(&pages, &visitor, next, code, error).await),
+        Err(error) => return Ok(refused(&visitor, next, code, error).await),
     };
     let next = Some(escape(next)).filter(|next| next.len() <= MAX_NEXT).unwrap_or_default();
     let query = form_urlencoded::parse(begun.url.split_once('?').unwrap_or_default().1.as_bytes());
@@ -116,10 +116,10 @@ pub async fn finish(pages: Shared, visitor: Visitor, headers: HeaderMap, query: 
         check_no_error(query.get("error"))?;
         let managers = &pages.service.managers;
         let ask = managers.perform::<op::FinishLogin>(&visitor.caller, request);
-        let holder = limited(&pages, &visitor, ask).await?;
+        let holder = limited(&visitor, ask).await?;
         managers.reach(holder.version).await;
         let user = User::Person(PresentityKey::restored(&holder.address));
-        continue_session(&pages, &visitor, user, catalogue::BY_SINGLE_SIGN_ON, local(&next)).await
+        continue_session(&visitor, user, catalogue::BY_SINGLE_SIGN_ON, local(&next)).await
     };
     match logged_in.await {
         Ok(mut response) => {
@@ -139,7 +139,7 @@ pub async fn finish(pages: Shared, visitor: Visitor, headers: HeaderMap, query: 
             if !sealed.is_empty() && pages.service.gate.count(RequestKind::Write, &visitor.caller).is_ok() {
                 pages.service.gate.report(&visitor.caller, v1::FailedLogin { reason, ..failure });
             }
-            refused(&pages, &visitor, local(&next), &code, error).await
+            refused(&visitor, local(&next), &code, error).await
         }
     }
 }
@@ -160,12 +160,8 @@ fn log_error(query: &Fields) {
 }
 
 /// Limits the calls of one source that run at a time, as those with a password are limited.
-async fn limited<T>(
-    pages: &Pages,
-    visitor: &Visitor,
-    call: impl Future<Output = Result<T, tonic::Status>>,
-) -> ApiResult<T> {
-    Ok(password::attempt(&pages.service, &visitor.caller, &PresentityKey::restored("provider"), call)
+async fn limited<T>(visitor: &Visitor, call: impl Future<Output = Result<T, tonic::Status>>) -> ApiResult<T> {
+    Ok(password::attempt(&visitor.pages.service, &visitor.caller, &PresentityKey::restored("provider"), call)
         .await??)
 }
 
@@ -181,14 +177,14 @@ fn check_no_error(code: &str) -> ApiResult<()> {
 }
 
 /// Shows the page on which the log-in began, so that the next attempt has the invitation too.
-async fn refused(pages: &Pages, visitor: &Visitor, next: &str, code: &str, error: ApiError) -> Response {
+async fn refused(visitor: &Visitor, next: &str, code: &str, error: ApiError) -> Response {
     if !code.is_empty()
-        && let Ok(Some(holder)) = pages.service.gate.invited(&visitor.caller, code).await
+        && let Ok(Some(holder)) = visitor.pages.service.gate.invited(&visitor.caller, code).await
     {
-        return invitation::refused(pages, visitor, code, holder, error);
+        return invitation::refused(visitor, code, holder, error);
     }
-    let page = LoginPage { problem: problem(&error), ..page(pages, visitor, next).await };
-    error.with_body((guest_cookie(pages, visitor), rendered(&page)))
+    let page = LoginPage { problem: problem(&error), ..page(visitor, next).await };
+    error.with_body((guest_cookie(visitor), rendered(&page)))
 }
 
 #[cfg(test)]

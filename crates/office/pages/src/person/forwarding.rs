@@ -54,7 +54,7 @@ impl From<ApiError> for BadForm {
 
 pub async fn set(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
     let caller = visitor.logged_in()?;
-    let typed = Fields::of_form(&pages, &visitor, &body)?;
+    let typed = Fields::of_form(&visitor, &body)?;
     let who = user_of_form(&pages, caller, &typed)?;
     let mut sent = Value::Null;
     let save = async {
@@ -81,7 +81,7 @@ pub async fn set(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
     } else {
         return Err(error.into());
     };
-    refused.show(&pages, &visitor, &who, error).await
+    refused.show(&visitor, &who, error).await
 }
 
 /// Returns why a part of a person's call rules probably has no effect; empty if there is no such part.

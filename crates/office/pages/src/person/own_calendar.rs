@@ -92,7 +92,7 @@ fn health(calendar: UserCalendar) -> Option<Health> {
 
 pub async fn set(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
     let caller = visitor.logged_in()?;
-    let typed = Fields::of_form(&pages, &visitor, &body)?;
+    let typed = Fields::of_form(&visitor, &body)?;
     let who = user_of_form(&pages, caller, &typed)?;
     let is_removal = typed.get("do") == "remove";
     let change = |stored: &v1::Document| {
@@ -118,7 +118,7 @@ pub async fn set(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
             } else {
                 sentence(&error.reason_and_remedy())
             };
-            Refused::at(typed, vec![BadField::new(URL, problem)]).show(&pages, &visitor, &who, error).await
+            Refused::at(typed, vec![BadField::new(URL, problem)]).show(&visitor, &who, error).await
         }
         Err(error) => Err(error.into()),
     }
