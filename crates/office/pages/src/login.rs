@@ -144,29 +144,28 @@ async fn continue_session(visitor: &Visitor, user: User, how: &str, next: &str) 
 
 /// Begins the session of a user who is proven, and leads to `next`, or else to the page of the role.
 async fn begin_session(visitor: &Visitor, user: User, how: &str, next: &str) -> ApiResult<Response> {
-    let mut session = visitor.pages.sessions.begin(user, unix_now());
+    let pages = &visitor.pages;
+    let mut session = pages.sessions.begin(user, unix_now());
     if let User::StoredToken(key) = session.user
-        && let Some(holder) = visitor.pages.service.gate.identify_key(key, visitor.caller.clone()).await?
+        && let Some(holder) = pages.service.gate.identify_key(key, visitor.caller.clone()).await?
         && matches!(holder.rights, Some(Rights::Screen(_)))
     {
         session = session.for_screen(unix_now());
     }
     session.is_stored = store(visitor, &session, how).await?;
     let first = match next {
-        "" => match identify(&visitor.pages, RequestKind::Read, &visitor.caller, &session).await {
+        "" => match identify(pages, RequestKind::Read, &visitor.caller, &session).await {
             Ok(found) => found.map_or("/login", |found| menu::home(&found.caller)),
             // The operator's token opens the state of the cluster also while no manager answers.
-            Err(_) => {
-                stated_caller(&visitor.pages, &session, &visitor.caller).as_ref().map_or("/home", menu::home)
-            }
+            Err(_) => stated_caller(pages, &session, &visitor.caller).as_ref().map_or("/home", menu::home),
         },
         next if !session.is_stored => next,
-        next => match identify(&visitor.pages, RequestKind::Read, &visitor.caller, &session).await {
+        next => match identify(pages, RequestKind::Read, &visitor.caller, &session).await {
             Ok(Some(found)) => menu::landing(&found.caller, next),
             _ => next,
         },
     };
-    Ok(([(header::SET_COOKIE, visitor.pages.sessions.cookie(&session, visitor.is_https))], see_other(first))
+    Ok(([(header::SET_COOKIE, pages.sessions.cookie(&session, visitor.is_https))], see_other(first))
         .into_response())
 }
 
@@ -186,13 +185,8 @@ async fn store(visitor: &Visitor, session: &Session, how: &str) -> ApiResult<boo
         ..session.credential()
     };
     let caller = Caller::user(visitor.caller.peer, address.clone());
-    match visitor
-        .pages
-        .service
-        .credentials
-        .store_credential(&caller, of_domain(address.domain()), credential)
-        .await
-    {
+    let service = &visitor.pages.service;
+    match service.credentials.store_credential(&caller, of_domain(address.domain()), credential).await {
         // The upgrade is not finished.
         Err(error) if has_proof && error.status() == StatusCode::CONFLICT => Ok(false),
         stored => stored.map(|_| true),
@@ -200,7 +194,8 @@ async fn store(visitor: &Visitor, session: &Session, how: &str) -> ApiResult<boo
 }
 
 async fn end_session(visitor: &Visitor) -> ApiResult<()> {
-    let (service, Visitor { caller, session, .. }) = (&visitor.pages.service, visitor);
+    let Visitor { pages, caller, session, .. } = visitor;
+    let service = &pages.service;
     service.gate.count(RequestKind::Write, caller)?;
     let Some(address) = caller.own_address().filter(|_| session.is_stored) else {
         // A copy of the cookie may have been renewed just now, by an instance whose clock is ahead.

@@ -59,13 +59,8 @@ pub async fn store_password(
 ) -> ApiResult<()> {
     let managers = &visitor.pages.service.managers;
     let request = v1::SetPasswordRequest { password: new_password(fields)?, ..proof };
-    let holder = password::attempt(
-        &visitor.pages.service,
-        &visitor.caller,
-        address,
-        managers.perform::<op::SetPassword>(&visitor.caller, request),
-    )
-    .await??;
+    let change = managers.perform::<op::SetPassword>(&visitor.caller, request);
+    let holder = password::attempt(&visitor.pages.service, &visitor.caller, address, change).await??;
     managers.reach(holder.version).await;
     Ok(())
 }
