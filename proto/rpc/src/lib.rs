@@ -11,7 +11,7 @@ mod write;
 
 pub use client::{EncodedReply, EncodedRequest, OperationCodec, ReceivedStream};
 pub use failure::{RefusalCause, error_and_hint, invalid, reason, refused, retry_soon, status, with_clauses};
-pub use server::{Answer, OperationServer, ReplyStream};
+pub use server::{OperationServer, ReplyStream, RpcResult};
 pub use write::WriteMetadata;
 
 /// The `FileDescriptorSet` of the services on the port of the API, with their comments, for gRPC reflection.

@@ -20,7 +20,7 @@ use crate::codec::{self, BytesCodec};
 const MAX_REQUEST: usize = 4 * 1024 * 1024;
 
 /// The result of a method of a service.
-pub type Answer<T> = Result<Response<T>, Status>;
+pub type RpcResult<T> = Result<Response<T>, Status>;
 
 /// The reply of an operation that sends a stream. The call ends at the first error.
 pub type ReplyStream<M> = BoxStream<'static, Result<M, Status>>;

@@ -16,7 +16,7 @@ use proto::v1::{
     UpgradeRequest, UpgradeStatus, VitalsRequest,
 };
 use rpc::v1::admin_server::Admin;
-use rpc::{Answer, ReplyStream};
+use rpc::{ReplyStream, RpcResult};
 use tokio::sync::watch;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
@@ -159,7 +159,7 @@ impl AdminService {
 }
 
 impl Admin for AdminService {
-    async fn backup(&self, _: Request<BackupRequest>) -> Answer<ReplyStream<BackupPiece>> {
+    async fn backup(&self, _: Request<BackupRequest>) -> RpcResult<ReplyStream<BackupPiece>> {
         let controls = self.controls.get()?;
         let health = controls.backup_health.clone();
         let reader = self.link.api()?.history.clone();
@@ -201,7 +201,7 @@ impl Admin for AdminService {
         Ok(Response::new(Box::pin(pieces)))
     }
 
-    async fn status(&self, request: Request<StatusRequest>) -> Answer<NodeStatus> {
+    async fn status(&self, request: Request<StatusRequest>) -> RpcResult<NodeStatus> {
         let waits = |_| {
             Status::unavailable(format!("it runs, but does not take part yet: {}", *self.waiting.borrow()))
         };
@@ -256,15 +256,15 @@ impl Admin for AdminService {
         }))
     }
 
-    async fn vitals(&self, _: Request<VitalsRequest>) -> Answer<NodeVitals> {
+    async fn vitals(&self, _: Request<VitalsRequest>) -> RpcResult<NodeVitals> {
         Ok(Response::new(self.vitals.report(&self.link.api()?.name)))
     }
 
-    async fn members(&self, _: Request<MembersRequest>) -> Answer<MembersStatus> {
+    async fn members(&self, _: Request<MembersRequest>) -> RpcResult<MembersStatus> {
         Ok(Response::new(codec::members(self.link.api()?.members.status().await)))
     }
 
-    async fn change_member(&self, request: Request<ChangeMemberRequest>) -> Answer<MembersStatus> {
+    async fn change_member(&self, request: Request<ChangeMemberRequest>) -> RpcResult<MembersStatus> {
         let api = self.link.api()?;
         let members = &api.members;
         let action = codec::member_action(request.get_ref().change())
@@ -307,7 +307,7 @@ impl Admin for AdminService {
         Ok(Response::new(codec::members(members.status().await)))
     }
 
-    async fn promote(&self, request: Request<PromoteRequest>) -> Answer<Promoted> {
+    async fn promote(&self, request: Request<PromoteRequest>) -> RpcResult<Promoted> {
         let members = &self.link.api()?.members;
         let PromoteRequest { founder, begins } = request.into_inner();
         match begins {
@@ -327,7 +327,7 @@ impl Admin for AdminService {
         Ok(Response::new(Promoted {}))
     }
 
-    async fn switch_sites(&self, request: Request<SwitchSitesRequest>) -> Answer<SwitchoverBegun> {
+    async fn switch_sites(&self, request: Request<SwitchSitesRequest>) -> RpcResult<SwitchoverBegun> {
         let members = &self.link.api()?.members;
         members.switch_to_site(&request.get_ref().to).await.map_err(|reason| match reason {
             NotSwitched::Overtaken | NotSwitched::NotCommitted => Status::unavailable(reason.to_string()),
@@ -336,11 +336,11 @@ impl Admin for AdminService {
         Ok(Response::new(SwitchoverBegun {}))
     }
 
-    async fn split_group(&self, request: Request<SplitGroupRequest>) -> Answer<SplitInProgress> {
+    async fn split_group(&self, request: Request<SplitGroupRequest>) -> RpcResult<SplitInProgress> {
         splits::split(&self.link, request.into_inner()).await.map(Response::new)
     }
 
-    async fn confirm_time(&self, request: Request<ConfirmTimeRequest>) -> Answer<TimeConfirmed> {
+    async fn confirm_time(&self, request: Request<ConfirmTimeRequest>) -> RpcResult<TimeConfirmed> {
         let api = self.link.api()?;
         let confirmed = api.clocks.confirm(request.get_ref().time).await;
         let groups = confirmed.map_err(|reason| Status::failed_precondition(reason.to_string()))?;
@@ -353,7 +353,7 @@ impl Admin for AdminService {
     async fn release_hold(
         &self,
         _: Request<proto::v1::ReleaseHoldRequest>,
-    ) -> Answer<proto::v1::HoldReleased> {
+    ) -> RpcResult<proto::v1::HoldReleased> {
         self.link.api()?.members.release_hold().await.map_err(|reason| match reason {
             cluster::NotReleased::Drill => Status::failed_precondition(reason.to_string()),
             cluster::NotReleased::NotCommitted => Status::unavailable(reason.to_string()),
@@ -361,11 +361,11 @@ impl Admin for AdminService {
         Ok(Response::new(proto::v1::HoldReleased {}))
     }
 
-    async fn upgrade(&self, _: Request<UpgradeRequest>) -> Answer<UpgradeStatus> {
+    async fn upgrade(&self, _: Request<UpgradeRequest>) -> RpcResult<UpgradeStatus> {
         Ok(Response::new(codec::upgrade(self.link.api()?.members.upgrade_status().await)))
     }
 
-    async fn finish_upgrade(&self, _: Request<FinishUpgradeRequest>) -> Answer<UpgradeStatus> {
+    async fn finish_upgrade(&self, _: Request<FinishUpgradeRequest>) -> RpcResult<UpgradeStatus> {
         let members = &self.link.api()?.members;
         members.finish_upgrade().await.map_err(|reason| match reason {
             NotRaised::Prevented { .. } => Status::failed_precondition(reason.to_string()),
@@ -376,7 +376,7 @@ impl Admin for AdminService {
 }
 
 impl rpc::v1::backup_health_server::BackupHealth for AdminService {
-    async fn exchange(&self, request: Request<Health>) -> Answer<Health> {
+    async fn exchange(&self, request: Request<Health>) -> RpcResult<Health> {
         let backups = &self.controls.get()?.backup_health;
         backups.merge(request.into_inner());
         Ok(Response::new(backups.known()))

@@ -12,7 +12,7 @@ use proto::v1::{
     HistoryResponse, RecordGap,
 };
 use rpc::v1::record_server::Record;
-use rpc::{Answer, ReplyStream};
+use rpc::{ReplyStream, RpcResult};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
@@ -79,7 +79,7 @@ impl HistoryService {
 }
 
 impl Record for HistoryService {
-    async fn export(&self, request: Request<ExportRequest>) -> Answer<ReplyStream<ExportPiece>> {
+    async fn export(&self, request: Request<ExportRequest>) -> RpcResult<ReplyStream<ExportPiece>> {
         let ExportRequest { domains, from, to } = request.into_inner();
         let reader = self.link.api()?.kept_history()?;
         let place = reader.reserve()?;
@@ -112,7 +112,10 @@ impl Record for HistoryService {
         Ok(Response::new(Box::pin(ReceiverStream::new(pieces))))
     }
 
-    async fn delete_history(&self, request: Request<DeleteHistoryRequest>) -> Answer<DeleteHistoryResponse> {
+    async fn delete_history(
+        &self,
+        request: Request<DeleteHistoryRequest>,
+    ) -> RpcResult<DeleteHistoryResponse> {
         let (key, group) = self.link.key(&request.get_ref().presentity).await?;
         // An equal document would be taken for a repeated command.
         let document = |_: &Bytes, replaces| Ok(format!("after {replaces}").into());
@@ -142,7 +145,7 @@ impl Record for HistoryService {
         Ok(Response::new(DeleteHistoryResponse { position: position.to_string() }))
     }
 
-    async fn fill(&self, request: Request<RecordGap>) -> Answer<ReplyStream<FillPiece>> {
+    async fn fill(&self, request: Request<RecordGap>) -> RpcResult<ReplyStream<FillPiece>> {
         let gap = gap(request.into_inner());
         let reader = self.link.api()?.kept_history()?;
         let place = reader.reserve()?;

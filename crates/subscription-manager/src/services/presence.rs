@@ -14,7 +14,7 @@ use proto::v1::{
 };
 use rpc::v1::call_policy_server::CallPolicy;
 use rpc::v1::presence_server::Presence;
-use rpc::{Answer, ReplyStream};
+use rpc::{ReplyStream, RpcResult};
 use tonic::{Request, Response, Status};
 
 use crate::call;
@@ -36,19 +36,19 @@ pub struct PresenceService {
 }
 
 impl Presence for PresenceService {
-    async fn publish(&self, request: Request<PublishRequest>) -> Answer<PublishResponse> {
+    async fn publish(&self, request: Request<PublishRequest>) -> RpcResult<PublishResponse> {
         let write = checked_write(&self.link, &request)?;
         let change = codec::set_source(request.into_inner(), write, &self.link.api()?.domains()?);
         self.change(change.map_err(rpc::invalid)?).await
     }
 
-    async fn remove(&self, request: Request<RemoveRequest>) -> Answer<PublishResponse> {
+    async fn remove(&self, request: Request<RemoveRequest>) -> RpcResult<PublishResponse> {
         let write = checked_write(&self.link, &request)?;
         let change = codec::remove_source(request.into_inner(), write, &self.link.api()?.domains()?);
         self.change(change.map_err(rpc::invalid)?).await
     }
 
-    async fn dial(&self, request: Request<DialRequest>) -> Answer<DialResponse> {
+    async fn dial(&self, request: Request<DialRequest>) -> RpcResult<DialResponse> {
         let domains = &self.link.api()?.domains()?;
         let write = checked_write(&self.link, &request)?;
         let dialled = codec::dial(request.into_inner(), write, &self.feature_code, domains);
@@ -57,11 +57,11 @@ impl Presence for PresenceService {
         Ok(Response::new(DialResponse { status: status.name().to_owned(), position }))
     }
 
-    async fn history(&self, request: Request<HistoryRequest>) -> Answer<HistoryResponse> {
+    async fn history(&self, request: Request<HistoryRequest>) -> RpcResult<HistoryResponse> {
         self.history.read(request.into_inner()).await.map(Response::new)
     }
 
-    async fn get(&self, request: Request<GetRequest>) -> Answer<PresentityState> {
+    async fn get(&self, request: Request<GetRequest>) -> RpcResult<PresentityState> {
         let (key, group) = self.link.key(&request.get_ref().presentity).await?;
         if request.get_ref().consistent {
             self.link.catch_up(group).await?;
@@ -70,7 +70,7 @@ impl Presence for PresenceService {
         Ok(Response::new(codec::state(state)))
     }
 
-    async fn watchers(&self, request: Request<WatchersRequest>) -> Answer<WatchersResponse> {
+    async fn watchers(&self, request: Request<WatchersRequest>) -> RpcResult<WatchersResponse> {
         let (key, group) = self.link.key(&request.get_ref().presentity).await?;
         let followers = self.link.api()?.boards.programs_of(&key);
         let watchers = match request.get_ref().followers_only {
@@ -85,7 +85,10 @@ impl Presence for PresenceService {
         Ok(Response::new(WatchersResponse { watchers: watchers.collect(), followers: followers.collect() }))
     }
 
-    async fn subscriptions(&self, request: Request<SubscriptionsRequest>) -> Answer<SubscriptionsResponse> {
+    async fn subscriptions(
+        &self,
+        request: Request<SubscriptionsRequest>,
+    ) -> RpcResult<SubscriptionsResponse> {
         let (user, _) = self.link.key(&request.get_ref().user).await?;
         let api = self.link.api()?;
         let mut found = SubscriptionsResponse::default();
@@ -103,7 +106,7 @@ impl Presence for PresenceService {
         Ok(Response::new(found))
     }
 
-    async fn sources(&self, request: Request<SourcesRequest>) -> Answer<SourcesResponse> {
+    async fn sources(&self, request: Request<SourcesRequest>) -> RpcResult<SourcesResponse> {
         let (key, group) = self.link.key(&request.get_ref().presentity).await?;
         if request.get_ref().consistent {
             self.link.catch_up(group).await?;
@@ -113,7 +116,7 @@ impl Presence for PresenceService {
         Ok(Response::new(SourcesResponse { sources }))
     }
 
-    async fn get_document(&self, request: Request<GetDocumentRequest>) -> Answer<Document> {
+    async fn get_document(&self, request: Request<GetDocumentRequest>) -> RpcResult<Document> {
         let GetDocumentRequest { presentity, name } = request.into_inner();
         let api = self.link.api()?;
         let stored = async {
@@ -138,13 +141,13 @@ impl Presence for PresenceService {
         Ok(Response::new(Document { document, position: position.to_string() }))
     }
 
-    async fn set_document(&self, request: Request<SetDocumentRequest>) -> Answer<Document> {
+    async fn set_document(&self, request: Request<SetDocumentRequest>) -> RpcResult<Document> {
         let store = |write| self.store_document(request.get_ref().clone(), write);
         let address = PresentityKey::read(&request.get_ref().presentity).ok();
         admitted(&self.link, checked_write(&self.link, &request)?, address.as_ref(), store).await
     }
 
-    async fn explain(&self, request: Request<ExplainRequest>) -> Answer<Explanation> {
+    async fn explain(&self, request: Request<ExplainRequest>) -> RpcResult<Explanation> {
         let is_owner = request.metadata().get("vedette-reader").is_some_and(|reader| reader == "owner");
         let ExplainRequest { watcher, presentity, event } = request.into_inner();
         let event = if event.is_empty() { package::PRESENCE } else { &event };
@@ -177,17 +180,17 @@ impl Presence for PresenceService {
         Ok(Response::new(codec::explanation(explained, &topology)))
     }
 
-    async fn log_in(&self, request: Request<LogInRequest>) -> Answer<LogInResponse> {
+    async fn log_in(&self, request: Request<LogInRequest>) -> RpcResult<LogInResponse> {
         self.readers.begin_session(request.into_inner()).await.map(Response::new)
     }
 
-    async fn watch(&self, request: Request<WatchRequest>) -> Answer<ReplyStream<PresentityState>> {
+    async fn watch(&self, request: Request<WatchRequest>) -> RpcResult<ReplyStream<PresentityState>> {
         boards::watch(&self.link, request.into_inner()).await.map(Response::new)
     }
 }
 
 impl CallPolicy for PresenceService {
-    async fn decide(&self, request: Request<DecideRequest>) -> Answer<CallDecision> {
+    async fn decide(&self, request: Request<DecideRequest>) -> RpcResult<CallDecision> {
         let is_trial = request.metadata().contains_key("vedette-trial");
         let DecideRequest { called, caller } = request.into_inner();
         let (called, group) = self.link.key(&called).await?;
@@ -205,7 +208,7 @@ impl CallPolicy for PresenceService {
 }
 
 impl PresenceService {
-    async fn change(&self, change: SetSource) -> Answer<PublishResponse> {
+    async fn change(&self, change: SetSource) -> RpcResult<PublishResponse> {
         let change = &change;
         let store = |write| async move {
             let (presentity, group) = self.link.kept(change.presentity.clone()).await?;
@@ -216,7 +219,7 @@ impl PresenceService {
         Ok(Response::new(PublishResponse { position: position.to_string() }))
     }
 
-    async fn store_document(&self, request: SetDocumentRequest, write: Write) -> Answer<Document> {
+    async fn store_document(&self, request: SetDocumentRequest, write: Write) -> RpcResult<Document> {
         let SetDocumentRequest { presentity, name, document, replaces } = request;
         let (kind, AddressUser { main: key, addresses, .. }, own) = self.kind(&presentity, &name).await?;
         let document =

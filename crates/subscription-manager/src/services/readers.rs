@@ -18,7 +18,7 @@ use proto::v1;
 use reasons::Reason;
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use rpc::v1::readers_server::Readers;
-use rpc::{Answer, ReplyStream};
+use rpc::{ReplyStream, RpcResult};
 use sip::Secret;
 use tonic::{Code, Request, Response, Status};
 
@@ -108,11 +108,11 @@ impl Readers for ReadersService {
     async fn follow_board(
         &self,
         request: Request<v1::FollowBoardRequest>,
-    ) -> Answer<ReplyStream<v1::BoardChanges>> {
+    ) -> RpcResult<ReplyStream<v1::BoardChanges>> {
         boards::open(&self.link, request.into_inner()).await.map(Response::new)
     }
 
-    async fn resolve(&self, request: Request<v1::ResolveRequest>) -> Answer<v1::ResolveResponse> {
+    async fn resolve(&self, request: Request<v1::ResolveRequest>) -> RpcResult<v1::ResolveResponse> {
         let address = addresses::presentity(&request.get_ref().address, &self.link.api()?.domains()?);
         let resolved = self.link.resolve(address.map_err(rpc::invalid)?).await?;
         Ok(Response::new(v1::ResolveResponse {
@@ -130,7 +130,7 @@ impl Readers for ReadersService {
         }))
     }
 
-    async fn view(&self, request: Request<v1::ViewRequest>) -> Answer<v1::ViewResponse> {
+    async fn view(&self, request: Request<v1::ViewRequest>) -> RpcResult<v1::ViewResponse> {
         let v1::ViewRequest { watcher, presentities, colleague_of } = request.into_inner();
         if presentities.len() > MAX_PLACES {
             return Err(rpc::invalid(
@@ -160,7 +160,7 @@ impl Readers for ReadersService {
     async fn check_session(
         &self,
         request: Request<v1::CheckSessionRequest>,
-    ) -> Answer<v1::CheckSessionResponse> {
+    ) -> RpcResult<v1::CheckSessionResponse> {
         let api = self.link.api()?;
         let request = request.into_inner();
         let id = session_id(&request.id)?;
@@ -202,7 +202,10 @@ impl Readers for ReadersService {
         Ok(Response::new(v1::CheckSessionResponse { account: account.uri(), holder }))
     }
 
-    async fn end_session(&self, request: Request<v1::EndSessionRequest>) -> Answer<v1::EndSessionResponse> {
+    async fn end_session(
+        &self,
+        request: Request<v1::EndSessionRequest>,
+    ) -> RpcResult<v1::EndSessionResponse> {
         let api = self.link.api()?;
         let id = session_id(&request.get_ref().id)?;
         let key = sessions_key(id);

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use placement::timeouts;
 use proto::SupportReporter;
 use proto::v1::{CollectReportsRequest, CollectedReports, SupportReport};
-use rpc::Answer;
+use rpc::RpcResult;
 use rpc::v1::support_client::SupportClient;
 use rpc::v1::support_links_server::SupportLinks;
 use rpc::v1::support_server::Support;
@@ -46,7 +46,7 @@ type ReportReply = oneshot::Sender<SupportReport>;
 type ReportRequest = Result<CollectReportsRequest, Status>;
 
 impl Support for SupportService {
-    async fn collect_reports(&self, _: Request<CollectReportsRequest>) -> Answer<CollectedReports> {
+    async fn collect_reports(&self, _: Request<CollectReportsRequest>) -> RpcResult<CollectedReports> {
         let attached = self.attached.lock().clone();
         let auth = self.link.api().ok().and_then(|api| api.auth.as_ref());
         let adapters = auth.map(AuthLink::channels).unwrap_or_default();
@@ -80,7 +80,7 @@ impl Support for SupportService {
 impl SupportLinks for SupportService {
     type AttachStream = ReceiverStream<ReportRequest>;
 
-    async fn attach(&self, request: Request<Streaming<SupportReport>>) -> Answer<Self::AttachStream> {
+    async fn attach(&self, request: Request<Streaming<SupportReport>>) -> RpcResult<Self::AttachStream> {
         self.add(request.into_inner()).map(Response::new)
     }
 }

@@ -27,7 +27,7 @@ use rpc::v1::call_policy_server::{CallPolicy, CallPolicyServer};
 use rpc::v1::presence_server::{Presence, PresenceServer};
 use rpc::v1::states_server::{States, StatesServer};
 use rpc::v1::usage_server::{Usage, UsageServer};
-use rpc::{Answer, ReplyStream};
+use rpc::{ReplyStream, RpcResult};
 use tokio::time::timeout;
 use tonic::codegen::Service as _;
 use tonic::metadata::MetadataMap;
@@ -94,7 +94,7 @@ impl Grpc {
         method: &'static str,
         request: Request<T>,
         perform: impl AsyncFnOnce(Caller, T) -> ApiResult<R>,
-    ) -> Answer<R> {
+    ) -> RpcResult<R> {
         let (metadata, extensions, message) = request.into_parts();
         let guest = Caller::guest(&extensions);
         let client = guest.as_ref().ok().map(|guest| guest.peer);
@@ -132,7 +132,7 @@ fn no_passwords() -> ApiError {
 }
 
 impl CallPolicy for Grpc {
-    async fn decide(&self, request: Request<DecideRequest>) -> Answer<CallDecision> {
+    async fn decide(&self, request: Request<DecideRequest>) -> RpcResult<CallDecision> {
         self.answer("Decide", request, async |caller, message| {
             let called = self.0.addresses.presentity(&message.called)?;
             self.0.statuses.decide(&caller, &called, message.caller).await
@@ -142,7 +142,7 @@ impl CallPolicy for Grpc {
 }
 
 impl Presence for Grpc {
-    async fn publish(&self, request: Request<PublishRequest>) -> Answer<PublishResponse> {
+    async fn publish(&self, request: Request<PublishRequest>) -> RpcResult<PublishResponse> {
         self.answer("Publish", request, async |caller, message| {
             if message.credentials.is_some() {
                 return Err(no_passwords());
@@ -153,7 +153,7 @@ impl Presence for Grpc {
         .await
     }
 
-    async fn remove(&self, request: Request<RemoveRequest>) -> Answer<PublishResponse> {
+    async fn remove(&self, request: Request<RemoveRequest>) -> RpcResult<PublishResponse> {
         self.answer("Remove", request, async |caller, message| {
             if message.credentials.is_some() {
                 return Err(no_passwords());
@@ -164,14 +164,14 @@ impl Presence for Grpc {
         .await
     }
 
-    async fn dial(&self, request: Request<DialRequest>) -> Answer<DialResponse> {
+    async fn dial(&self, request: Request<DialRequest>) -> RpcResult<DialResponse> {
         self.answer("Dial", request, async |caller, message| {
             self.0.statuses.dial(&caller, &self.0.addresses.presentity(&message.account)?, message).await
         })
         .await
     }
 
-    async fn get(&self, request: Request<GetRequest>) -> Answer<PresentityState> {
+    async fn get(&self, request: Request<GetRequest>) -> RpcResult<PresentityState> {
         self.answer("Get", request, async |caller, message| {
             let presentity = self.0.addresses.presentity(&message.presentity)?;
             self.0.statuses.get(&caller, &presentity, message.consistent).await
@@ -179,21 +179,24 @@ impl Presence for Grpc {
         .await
     }
 
-    async fn watchers(&self, request: Request<WatchersRequest>) -> Answer<WatchersResponse> {
+    async fn watchers(&self, request: Request<WatchersRequest>) -> RpcResult<WatchersResponse> {
         self.answer("Watchers", request, async |caller, message| {
             self.0.statuses.watchers(&caller, &self.0.addresses.presentity(&message.presentity)?).await
         })
         .await
     }
 
-    async fn subscriptions(&self, request: Request<SubscriptionsRequest>) -> Answer<SubscriptionsResponse> {
+    async fn subscriptions(
+        &self,
+        request: Request<SubscriptionsRequest>,
+    ) -> RpcResult<SubscriptionsResponse> {
         self.answer("Subscriptions", request, async |caller, message| {
             self.0.statuses.subscriptions(&caller, &self.0.addresses.presentity(&message.user)?).await
         })
         .await
     }
 
-    async fn sources(&self, request: Request<SourcesRequest>) -> Answer<SourcesResponse> {
+    async fn sources(&self, request: Request<SourcesRequest>) -> RpcResult<SourcesResponse> {
         self.answer("Sources", request, async |caller, message| {
             let presentity = self.0.addresses.presentity(&message.presentity)?;
             self.0.statuses.read_sources(&caller, &presentity, message.consistent).await
@@ -201,14 +204,14 @@ impl Presence for Grpc {
         .await
     }
 
-    async fn history(&self, request: Request<HistoryRequest>) -> Answer<HistoryResponse> {
+    async fn history(&self, request: Request<HistoryRequest>) -> RpcResult<HistoryResponse> {
         self.answer("History", request, async |caller, message| {
             self.0.history.changes(&caller, &self.0.addresses.presentity(&message.presentity)?, message).await
         })
         .await
     }
 
-    async fn get_document(&self, request: Request<GetDocumentRequest>) -> Answer<Document> {
+    async fn get_document(&self, request: Request<GetDocumentRequest>) -> RpcResult<Document> {
         self.answer("GetDocument", request, async |caller, message| {
             let presentity = address(&self.0.addresses.user_or_domain(&message.presentity)?);
             self.0.gate.call::<op::GetDocument>(&caller, GetDocumentRequest { presentity, ..message }).await
@@ -216,7 +219,7 @@ impl Presence for Grpc {
         .await
     }
 
-    async fn set_document(&self, request: Request<SetDocumentRequest>) -> Answer<Document> {
+    async fn set_document(&self, request: Request<SetDocumentRequest>) -> RpcResult<Document> {
         self.answer("SetDocument", request, async |caller, message| {
             let subject = self.0.addresses.user_or_domain(&message.presentity)?;
             self.0.documents.set(&caller, &subject, message).await
@@ -224,7 +227,7 @@ impl Presence for Grpc {
         .await
     }
 
-    async fn explain(&self, request: Request<ExplainRequest>) -> Answer<Explanation> {
+    async fn explain(&self, request: Request<ExplainRequest>) -> RpcResult<Explanation> {
         self.answer("Explain", request, async |caller, message| {
             let watcher = self.0.addresses.presentity(&message.watcher)?;
             let presentity = self.0.addresses.presentity(&message.presentity)?;
@@ -233,11 +236,11 @@ impl Presence for Grpc {
         .await
     }
 
-    async fn log_in(&self, request: Request<LogInRequest>) -> Answer<LogInResponse> {
+    async fn log_in(&self, request: Request<LogInRequest>) -> RpcResult<LogInResponse> {
         self.answer("LogIn", request, async |_, _| Err(no_passwords())).await
     }
 
-    async fn watch(&self, request: Request<WatchRequest>) -> Answer<ReplyStream<PresentityState>> {
+    async fn watch(&self, request: Request<WatchRequest>) -> RpcResult<ReplyStream<PresentityState>> {
         self.answer("Watch", request, async |caller, message| {
             let wanted = self.0.addresses.presentity(&message.presentity)?;
             let seen = match &*message.after {
@@ -257,14 +260,14 @@ impl Presence for Grpc {
 }
 
 impl States for Grpc {
-    async fn get_states(&self, request: Request<StatesRequest>) -> Answer<PersonStates> {
+    async fn get_states(&self, request: Request<StatesRequest>) -> RpcResult<PersonStates> {
         self.answer("GetStates", request, async |caller, message| {
             states::read(&self.0, &caller, &message.of).await
         })
         .await
     }
 
-    async fn watch_states(&self, request: Request<StatesRequest>) -> Answer<ReplyStream<PersonStates>> {
+    async fn watch_states(&self, request: Request<StatesRequest>) -> RpcResult<ReplyStream<PersonStates>> {
         self.answer("WatchStates", request, async |caller, message| {
             Ok(states::follow(self.0.clone(), caller, &message.of).await?.map_err(Status::from).boxed())
         })
@@ -273,7 +276,7 @@ impl States for Grpc {
 }
 
 impl Usage for Grpc {
-    async fn get_usage(&self, request: Request<UsageRequest>) -> Answer<ReplyStream<UsageDay>> {
+    async fn get_usage(&self, request: Request<UsageRequest>) -> RpcResult<ReplyStream<UsageDay>> {
         self.answer("GetUsage", request, async |caller, message| {
             Ok(self.0.tenants.usage_days(&caller, message).await?.boxed())
         })

@@ -12,7 +12,7 @@ use proto::v1::{
     RemoveConnectorRequest, SetConnectorRequest,
 };
 use rpc::v1::connectors_server::Connectors;
-use rpc::{Answer, refused};
+use rpc::{RpcResult, refused};
 use subscription_manager::metrics::FULL;
 use subscription_manager::office::checked_write;
 use tonic::{Code, Request, Response, Status};
@@ -27,7 +27,7 @@ pub struct ConnectorsService {
 }
 
 impl Connectors for ConnectorsService {
-    async fn list(&self, request: Request<ListConnectorsRequest>) -> Answer<ConnectorList> {
+    async fn list(&self, request: Request<ListConnectorsRequest>) -> RpcResult<ConnectorList> {
         let rights = request.into_inner().rights.unwrap_or_default();
         let api = self.link.api()?;
         let mut delivered = BTreeMap::new();
@@ -41,7 +41,7 @@ impl Connectors for ConnectorsService {
         Ok(Response::new(ConnectorList { connectors }))
     }
 
-    async fn set(&self, request: Request<SetConnectorRequest>) -> Answer<Connector> {
+    async fn set(&self, request: Request<SetConnectorRequest>) -> RpcResult<Connector> {
         let write = for_tenant(checked_write(&self.link, &request)?, request.get_ref().rights.as_ref());
         let SetConnectorRequest { rights, name, settings } = request.into_inner();
         let api = self.link.api()?;
@@ -76,7 +76,7 @@ impl Connectors for ConnectorsService {
         Ok(Response::new(Connector { revision, ..shown(&settings, false, String::new(), None) }))
     }
 
-    async fn remove(&self, request: Request<RemoveConnectorRequest>) -> Answer<ConnectorRemoved> {
+    async fn remove(&self, request: Request<RemoveConnectorRequest>) -> RpcResult<ConnectorRemoved> {
         let write = for_tenant(checked_write(&self.link, &request)?, request.get_ref().rights.as_ref());
         let RemoveConnectorRequest { rights, name } = request.into_inner();
         let api = self.link.api()?;

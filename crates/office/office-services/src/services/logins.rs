@@ -12,7 +12,7 @@ use presence_agent::api::Write;
 use prost::Message as _;
 use proto::v1::catalogue_change::Kind;
 use proto::v1::{self, AuditEntry, Holder, LoginState, Person};
-use rpc::Answer;
+use rpc::RpcResult;
 use rpc::v1::logins_server::Logins;
 use sip::Secret;
 use subscription_manager::office::{is_blocked, seal, unseal, write_of};
@@ -38,13 +38,13 @@ pub struct LoginsService {
 }
 
 impl Logins for LoginsService {
-    async fn check_password(&self, request: Request<v1::CheckPasswordRequest>) -> Answer<Holder> {
+    async fn check_password(&self, request: Request<v1::CheckPasswordRequest>) -> RpcResult<Holder> {
         let tenancy = self.link.catalogue().newest().await?;
         let person = proven(&tenancy, request.into_inner()).await?;
         self.admitted(&tenancy, &person).await.map(Response::new)
     }
 
-    async fn set_password(&self, request: Request<v1::SetPasswordRequest>) -> Answer<Holder> {
+    async fn set_password(&self, request: Request<v1::SetPasswordRequest>) -> RpcResult<Holder> {
         let write = write_of(&request);
         let tenancy = self.link.catalogue().newest().await?;
         let v1::SetPasswordRequest { invitation, present, password } = request.into_inner();
@@ -70,7 +70,7 @@ impl Logins for LoginsService {
         Ok(Response::new(Holder { version, ..holder }))
     }
 
-    async fn begin_login(&self, request: Request<v1::BeginLoginRequest>) -> Answer<v1::LoginBegun> {
+    async fn begin_login(&self, request: Request<v1::BeginLoginRequest>) -> RpcResult<v1::LoginBegun> {
         let api = self.link.api()?;
         let tenancy = self.link.catalogue().newest().await?;
         let v1::BeginLoginRequest { of, redirect_uri, invitation, asks_again } = request.into_inner();
@@ -94,7 +94,7 @@ impl Logins for LoginsService {
         Ok(Response::new(v1::LoginBegun { url, sealed: seal(&self.state_key, state.encode_to_vec()) }))
     }
 
-    async fn finish_login(&self, request: Request<v1::FinishLoginRequest>) -> Answer<Holder> {
+    async fn finish_login(&self, request: Request<v1::FinishLoginRequest>) -> RpcResult<Holder> {
         let write = write_of(&request);
         let api = self.link.api()?;
         let tenancy = self.link.catalogue().newest().await?;
@@ -121,7 +121,7 @@ impl Logins for LoginsService {
         Ok(Response::new(holder))
     }
 
-    async fn test_issuer(&self, request: Request<v1::TestIssuerRequest>) -> Answer<v1::Health> {
+    async fn test_issuer(&self, request: Request<v1::TestIssuerRequest>) -> RpcResult<v1::Health> {
         let tenancy = self.link.catalogue().newest().await?;
         let tenant = request.into_inner().tenant;
         let issuer = tenancy.catalogue.tenants().get(&tenant).and_then(|tenant| tenant.issuer.as_ref());
@@ -133,11 +133,14 @@ impl Logins for LoginsService {
     async fn find_issuer_health(
         &self,
         _: Request<v1::FindIssuerHealthRequest>,
-    ) -> Answer<v1::FoundIssuerHealth> {
+    ) -> RpcResult<v1::FoundIssuerHealth> {
         Ok(Response::new(v1::FoundIssuerHealth { issuers: crate::work::issuers(self.link.api()?) }))
     }
 
-    async fn count_failed_login(&self, request: Request<v1::FailedLogin>) -> Answer<v1::FailedLoginCounted> {
+    async fn count_failed_login(
+        &self,
+        request: Request<v1::FailedLogin>,
+    ) -> RpcResult<v1::FailedLoginCounted> {
         let api = self.link.api()?;
         let catalogue = api.catalogue()?;
         let failure = request.into_inner();

@@ -18,7 +18,7 @@ use proto::v1::{
     PbxRemoved, RemovePbxRequest, SetPbxRequest, StartCallRequest,
 };
 use rpc::v1::pbxs_server::Pbxs;
-use rpc::{Answer, refused};
+use rpc::{RpcResult, refused};
 use sip::PbxKind;
 use subscription_manager::metrics::FULL;
 use subscription_manager::office::{ApiLink, ReaderViews, addresses, audit, checked_write};
@@ -42,7 +42,7 @@ pub struct PbxsService {
 }
 
 impl Pbxs for PbxsService {
-    async fn list(&self, request: Request<ListPbxsRequest>) -> Answer<PbxList> {
+    async fn list(&self, request: Request<ListPbxsRequest>) -> RpcResult<PbxList> {
         let ListPbxsRequest { rights, domain, wants_unvouched } = request.into_inner();
         let api = self.link.api()?;
         let rights = rights.unwrap_or_default();
@@ -69,7 +69,7 @@ impl Pbxs for PbxsService {
         Ok(Response::new(PbxList { pbxs: pbxs.collect(), groups: api.demux.ids().len() as u32, unvouched }))
     }
 
-    async fn set(&self, request: Request<SetPbxRequest>) -> Answer<Pbx> {
+    async fn set(&self, request: Request<SetPbxRequest>) -> RpcResult<Pbx> {
         let write = checked_write(&self.link, &request)?;
         let SetPbxRequest { rights, domain, settings } = request.into_inner();
         let api = self.link.api()?;
@@ -112,7 +112,7 @@ impl Pbxs for PbxsService {
         Ok(Response::new(Pbx { revision, ..shown(&stored.settings()) }))
     }
 
-    async fn remove(&self, request: Request<RemovePbxRequest>) -> Answer<PbxRemoved> {
+    async fn remove(&self, request: Request<RemovePbxRequest>) -> RpcResult<PbxRemoved> {
         let write = checked_write(&self.link, &request)?;
         let RemovePbxRequest { rights, domain } = request.into_inner();
         let rights = rights.unwrap_or_default();
@@ -136,7 +136,7 @@ impl Pbxs for PbxsService {
         Ok(Response::new(PbxRemoved {}))
     }
 
-    async fn check(&self, request: Request<CheckPbxRequest>) -> Answer<PbxCheck> {
+    async fn check(&self, request: Request<CheckPbxRequest>) -> RpcResult<PbxCheck> {
         let CheckPbxRequest { rights, domain, settings } = request.into_inner();
         let api = self.link.api()?;
         let rights = rights.unwrap_or_default();
@@ -154,7 +154,7 @@ impl Pbxs for PbxsService {
         self.checker.check(&self.link, pbx).await.map(Response::new)
     }
 
-    async fn start_call(&self, request: Request<StartCallRequest>) -> Answer<CallStarted> {
+    async fn start_call(&self, request: Request<StartCallRequest>) -> RpcResult<CallStarted> {
         let api = self.link.api()?;
         api.integrations.egress.check()?;
         let write = checked_write(&self.link, &request)?;

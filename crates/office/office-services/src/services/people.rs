@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use proto::v1::{self, AuditEntry, CatalogueVersion, ConnectorRights};
 use rpc::v1::people_server::People;
-use rpc::{Answer, ReplyStream};
+use rpc::{ReplyStream, RpcResult};
 use subscription_manager::office::{checked_write, refusal, write_of};
 use tokio::sync::{Mutex, Semaphore};
 use tonic::{Request, Response};
@@ -34,7 +34,7 @@ pub struct PeopleService {
 }
 
 impl People for PeopleService {
-    async fn find_people(&self, request: Request<v1::FindPeopleRequest>) -> Answer<v1::FoundPeople> {
+    async fn find_people(&self, request: Request<v1::FindPeopleRequest>) -> RpcResult<v1::FoundPeople> {
         let request = request.into_inner();
         if request.scim.is_some() && request.reader.is_none() {
             return scim::find(&self.link, request).await.map(Response::new);
@@ -42,7 +42,7 @@ impl People for PeopleService {
         persons::find(&self.link, request).await.map(Response::new)
     }
 
-    async fn find_name(&self, request: Request<v1::FindNameRequest>) -> Answer<v1::FoundName> {
+    async fn find_name(&self, request: Request<v1::FindNameRequest>) -> RpcResult<v1::FoundName> {
         let tenancy = self.link.api()?.catalogue()?.tenancy;
         let v1::FindNameRequest { rights, name } = request.into_inner();
         let address = tenancy.address_of(&rights.unwrap_or_default(), &name).map_err(refusal)?;
@@ -56,40 +56,40 @@ impl People for PeopleService {
         Ok(Response::new(v1::FoundName { address: address.to_string() }))
     }
 
-    async fn get_person(&self, request: Request<v1::GetPersonRequest>) -> Answer<v1::PersonDetails> {
+    async fn get_person(&self, request: Request<v1::GetPersonRequest>) -> RpcResult<v1::PersonDetails> {
         persons::details(&self.link, request.into_inner()).await.map(Response::new)
     }
 
-    async fn set_person(&self, request: Request<v1::SetPersonRequest>) -> Answer<v1::PersonChanged> {
+    async fn set_person(&self, request: Request<v1::SetPersonRequest>) -> RpcResult<v1::PersonChanged> {
         let write = checked_write(&self.link, &request)?;
         persons::set(&self.link, &write, request.into_inner()).await.map(Response::new)
     }
 
-    async fn renumber_person(&self, request: Request<v1::RenumberRequest>) -> Answer<v1::PersonChanged> {
+    async fn renumber_person(&self, request: Request<v1::RenumberRequest>) -> RpcResult<v1::PersonChanged> {
         let write = checked_write(&self.link, &request)?;
         renumbering::renumber(&self.link, &write, request.into_inner()).await.map(Response::new)
     }
 
-    async fn merge_people(&self, request: Request<v1::MergeRequest>) -> Answer<v1::PeopleMerged> {
+    async fn merge_people(&self, request: Request<v1::MergeRequest>) -> RpcResult<v1::PeopleMerged> {
         let write = checked_write(&self.link, &request)?;
         merging::merge(&self.link, &write, request.into_inner()).await.map(Response::new)
     }
 
-    async fn erase_person(&self, request: Request<v1::GetPersonRequest>) -> Answer<v1::PersonErased> {
+    async fn erase_person(&self, request: Request<v1::GetPersonRequest>) -> RpcResult<v1::PersonErased> {
         let write = checked_write(&self.link, &request)?;
         persons::erase(&self.link, &write, request.into_inner()).await.map(Response::new)
     }
 
-    async fn import(&self, request: Request<v1::ImportRequest>) -> Answer<ReplyStream<v1::ImportPiece>> {
+    async fn import(&self, request: Request<v1::ImportRequest>) -> RpcResult<ReplyStream<v1::ImportPiece>> {
         let write = checked_write(&self.link, &request)?;
         imports::import(self, write, request.into_inner()).await.map(Response::new)
     }
 
-    async fn find_tenants(&self, request: Request<ConnectorRights>) -> Answer<v1::FoundTenants> {
+    async fn find_tenants(&self, request: Request<ConnectorRights>) -> RpcResult<v1::FoundTenants> {
         tenants::find(&self.link, request.get_ref()).map(Response::new)
     }
 
-    async fn set_tenant(&self, request: Request<v1::SetTenantRequest>) -> Answer<CatalogueVersion> {
+    async fn set_tenant(&self, request: Request<v1::SetTenantRequest>) -> RpcResult<CatalogueVersion> {
         let write = checked_write(&self.link, &request)?;
         let version = tenants::set(&self.link, &write, request.get_ref()).await?;
         Ok(Response::new(CatalogueVersion { version }))
@@ -98,7 +98,7 @@ impl People for PeopleService {
     async fn follow_domains(
         &self,
         request: Request<v1::FollowDomainsRequest>,
-    ) -> Answer<ReplyStream<v1::AddedDomains>> {
+    ) -> RpcResult<ReplyStream<v1::AddedDomains>> {
         let api = self.link.api()?;
         for domain in &request.get_ref().upstream_domains {
             self.link.ruled_domains().relayed.add(domain);
@@ -107,14 +107,14 @@ impl People for PeopleService {
         Ok(Response::new(domains::follow(api)))
     }
 
-    async fn find_passes(&self, request: Request<v1::FindPassesRequest>) -> Answer<v1::FoundPasses> {
+    async fn find_passes(&self, request: Request<v1::FindPassesRequest>) -> RpcResult<v1::FoundPasses> {
         let api = self.link.api()?;
         Ok(Response::new(v1::FoundPasses {
             passes: credentials::find(api, &api.catalogue()?.tenancy, request.get_ref())?,
         }))
     }
 
-    async fn add_pass(&self, request: Request<v1::AddPassRequest>) -> Answer<v1::PassAdded> {
+    async fn add_pass(&self, request: Request<v1::AddPassRequest>) -> RpcResult<v1::PassAdded> {
         // A session is checked against its person or token at each use. A new token would outlast its maker.
         let kind = request.get_ref().pass.as_ref().map(v1::Pass::kind);
         let write = match kind {
@@ -127,27 +127,27 @@ impl People for PeopleService {
     async fn add_invitations(
         &self,
         request: Request<v1::AddInvitationsRequest>,
-    ) -> Answer<v1::InvitationsAdded> {
+    ) -> RpcResult<v1::InvitationsAdded> {
         let write = checked_write(&self.link, &request)?;
         credentials::add_invitations(&self.link, &write, request.into_inner()).await.map(Response::new)
     }
 
-    async fn remove_pass(&self, request: Request<v1::RemovePassRequest>) -> Answer<v1::PassRemoved> {
+    async fn remove_pass(&self, request: Request<v1::RemovePassRequest>) -> RpcResult<v1::PassRemoved> {
         let write = checked_write(&self.link, &request)?;
         credentials::remove(&self.link, &write, request.into_inner()).await.map(Response::new)
     }
 
-    async fn identify(&self, request: Request<v1::IdentifyRequest>) -> Answer<v1::Holder> {
+    async fn identify(&self, request: Request<v1::IdentifyRequest>) -> RpcResult<v1::Holder> {
         credentials::identify(self.link.api()?, request.get_ref()).map(Response::new)
     }
 
-    async fn find_lists(&self, request: Request<ConnectorRights>) -> Answer<v1::FoundLists> {
+    async fn find_lists(&self, request: Request<ConnectorRights>) -> RpcResult<v1::FoundLists> {
         let lists = self.link.catalogue().all_lists().await?;
         let covered = lists.iter().filter(|list| catalogue::covers(request.get_ref(), list.domain()));
         Ok(Response::new(v1::FoundLists { addresses: covered.map(ToString::to_string).collect() }))
     }
 
-    async fn reach(&self, request: Request<CatalogueVersion>) -> Answer<CatalogueVersion> {
+    async fn reach(&self, request: Request<CatalogueVersion>) -> RpcResult<CatalogueVersion> {
         self.link
             .catalogue()
             .reach(request.get_ref().version)
@@ -155,7 +155,7 @@ impl People for PeopleService {
             .map(|()| Response::new(request.into_inner()))
     }
 
-    async fn note(&self, request: Request<AuditEntry>) -> Answer<CatalogueVersion> {
+    async fn note(&self, request: Request<AuditEntry>) -> RpcResult<CatalogueVersion> {
         let state = self.link.api()?.catalogue()?;
         let version = match state.is_audited {
             true => {
@@ -169,7 +169,7 @@ impl People for PeopleService {
         Ok(Response::new(CatalogueVersion { version }))
     }
 
-    async fn audit(&self, request: Request<v1::AuditRequest>) -> Answer<ReplyStream<v1::AuditPiece>> {
+    async fn audit(&self, request: Request<v1::AuditRequest>) -> RpcResult<ReplyStream<v1::AuditPiece>> {
         audit_log::read(&self.link, request.into_inner()).await.map(Response::new)
     }
 }

@@ -8,7 +8,7 @@ use futures_util::StreamExt;
 use futures_util::stream;
 use proto::v1::{UsageDay, UsageRequest};
 use rpc::v1::usage_server::Usage;
-use rpc::{Answer, ReplyStream};
+use rpc::{ReplyStream, RpcResult};
 use subscription_manager::office::refusal;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
@@ -53,7 +53,7 @@ impl UsageService {
 }
 
 impl Usage for UsageService {
-    async fn get_usage(&self, request: Request<UsageRequest>) -> Answer<ReplyStream<UsageDay>> {
+    async fn get_usage(&self, request: Request<UsageRequest>) -> RpcResult<ReplyStream<UsageDay>> {
         let api = self.link.api()?;
         let request = request.into_inner();
         if Tenancy::usage_includes_today(&request, api.catalogue_time()).map_err(refusal)?

@@ -7,7 +7,7 @@ use std::time::Duration;
 use placement::GroupId;
 use proto::v1::{FollowGroup, WireFromReplica, WireToReplica};
 use router::{FromReplica, StreamEnd};
-use rpc::Answer;
+use rpc::RpcResult;
 use rpc::v1::routing_server::{Routing, RoutingServer};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
@@ -39,7 +39,7 @@ struct Replica {
 impl Routing for GroupsService {
     type OpenStream = Responses;
 
-    async fn open(&self, request: Request<Streaming<WireToReplica>>) -> Answer<Self::OpenStream> {
+    async fn open(&self, request: Request<Streaming<WireToReplica>>) -> RpcResult<Self::OpenStream> {
         self.serve(request.into_inner()).await.map(Response::new)
     }
 }

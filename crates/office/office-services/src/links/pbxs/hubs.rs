@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use placement::{NodeId, Topology, timeouts};
 use proto::v1;
 use proto::v1::to_pbx_hub::Kind;
-use rpc::Answer;
+use rpc::RpcResult;
 use rpc::v1::pbx_links_server::PbxLinks;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
@@ -116,7 +116,7 @@ impl PbxLinksService {
 impl PbxLinks for PbxLinksService {
     type FollowStream = BoxStream<'static, Result<v1::FromPbxHub, Status>>;
 
-    async fn follow(&self, request: Request<Streaming<v1::ToPbxHub>>) -> Answer<Self::FollowStream> {
+    async fn follow(&self, request: Request<Streaming<v1::ToPbxHub>>) -> RpcResult<Self::FollowStream> {
         let mut incoming = request.into_inner();
         let first = timeout(STREAM_TIMEOUT, incoming.message()).await;
         let Ok(Ok(Some(v1::ToPbxHub { kind: Some(Kind::Begin(begin)) }))) = first else {
