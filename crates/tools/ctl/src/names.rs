@@ -8,7 +8,7 @@ use http_api::routes;
 use crate::client::Client;
 use crate::failure::Failure;
 
-/// Returns the address of a user. Fails for an ambiguous name, and for a name that is similar to others.
+/// Returns the address of a user. Fails for an ambiguous name, for a name that is similar to others, and during an outage.
 pub async fn address(client: &Client, text: String) -> Result<String, Failure> {
     if !is_short(&text) {
         return Ok(text);
@@ -16,9 +16,8 @@ pub async fn address(client: &Client, text: String) -> Result<String, Failure> {
     match client.call(routes::NAME.at([&text])).await {
         Ok(found) => Ok(found.address),
         Err(failure) if failure.is_of_older_api() => Ok(text),
-        Err(failure @ (Failure::Refused { status: 400 | 404, .. } | Failure::Unreachable { .. })) => {
-            Err(failure)
-        }
+        Err(failure @ Failure::Refused { status: 400 | 404 | 503 | 504, .. }) => Err(failure),
+        Err(failure @ Failure::Unreachable { .. }) => Err(failure),
         Err(_) => Ok(text),
     }
 }
@@ -96,6 +95,15 @@ mod tests {
             assert_eq!(address_or_domain(&client, "lab".into()).await.unwrap(), "lab");
             assert_eq!(in_only_domain(&client, "team".into()).await.unwrap(), "team");
         }
+    }
+
+    #[tokio::test]
+    async fn an_outage_is_not_blamed_on_the_name() {
+        let client = refusing(503, "no majority").await;
+
+        let failure = address(&client, "anna".into()).await.unwrap_err();
+
+        assert!(matches!(failure, Failure::Refused { status: 503, .. }));
     }
 
     #[tokio::test]
