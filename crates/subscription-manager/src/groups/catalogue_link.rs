@@ -58,7 +58,7 @@ impl MemberApi {
         match self.demux.serves(self.home()) {
             true => Ok(state),
             false => Err(Status::unavailable(
-                "this manager is starting or stopping, does not keep up with the other managers, or reaches no majority of them; nothing was changed",
+                "this manager reaches no majority of the managers, or is starting or stopping; it may only be too slow for the others; nothing was changed",
             )),
         }
     }

@@ -207,7 +207,7 @@ clauses! {
         changed_by_others() = "the document is being changed by others";
         no_leader() = "no leader takes the request; nothing was done";
         restarting() = "this manager is starting or stopping";
-        no_majority() = "this manager does not keep up with the managers that hold this data, or reaches no majority of them; `vedette ctl status` names the cause";
+        no_majority() = "this manager does not reach a majority of the managers that hold this data; it may only be too slow for them, which `vedette ctl status` would show";
         leaderless() = "the managers that hold this data have no leader, so a majority of them may be down";
         overloaded() = "this manager has too many waiting requests (`limits.pending`)";
         billing() = "billing does not answer";
