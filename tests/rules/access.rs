@@ -59,7 +59,10 @@ fn owner(server: &mut Server, user: &str) -> PresentityKey {
 
 /// Returns the state of a user's view of alice, and whether the view has her note.
 fn view(server: &mut Server, user: &str) -> (WatcherStatus, bool) {
-    let reply = server.ask(ApiRequest::View { watcher: key(user), presentity: key("alice") });
+    let reader = BoardReader::User(key(user));
+    let reply = server.ask(ApiRequest::Admit(reader.clone(), key("alice")));
+    let Some(ApiReply::Admitted(watch)) = reply else { panic!("{reply:?}") };
+    let reply = server.ask(ApiRequest::Show(reader, watch));
     let Some(ApiReply::Viewed(granted, state)) = reply else { panic!("{reply:?}") };
     (granted, format!("{state:?}").contains(NOTE))
 }

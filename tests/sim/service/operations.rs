@@ -8,8 +8,8 @@ use catalogue::{BadChange, CatalogueRefusal, Editor};
 use document_kinds::DocumentKind;
 use placement::Slot;
 use presence_agent::api::{
-    ApiReply, ApiRequest, ApiTicket, Cause, ChangeCatalogue, PersonEdit, SetDocument, SetSource, SourceState,
-    Write,
+    ApiReply, ApiRequest, ApiTicket, BoardReader, Cause, ChangeCatalogue, PersonEdit, SetDocument, SetSource,
+    SourceState, Write,
 };
 use presence_agent::driver::Input;
 use presence_agent::exchange::{CallFailure, CallNumber, CallResult, RoutedAnswer, RoutedCall};
@@ -146,13 +146,29 @@ impl World {
                 ApiRequest::SetDocument(change)
             }
             Operation::View { watcher } => {
-                ApiRequest::View { watcher: Address::Main(watcher).key(), presentity: key }
+                return self.view_as(BoardReader::User(Address::Main(watcher).key()), attempt);
             }
             Operation::Decide { caller } => ApiRequest::Decide { called: key, caller: caller.to_string() },
         };
         let success = if self.may_be_misplaced(group, &attempt) { Answer::Open } else { Answer::Stored };
         self.ask(group, attempt, request, move |world, attempt, reply| {
             world.conclude(&attempt, reply, success)
+        });
+    }
+
+    /// Admits a watch, and then reads it in the group of its main address.
+    fn view_as(&mut self, reader: BoardReader, attempt: Attempt) {
+        let admit = ApiRequest::Admit(reader.clone(), attempt.address.clone());
+        self.ask(self.group_for(&attempt), attempt, admit, |world, mut attempt, reply| {
+            let ApiReply::Admitted(watch) = reply else {
+                return world.conclude(&attempt, reply, Answer::Stored);
+            };
+            attempt.address = watch.main.clone();
+            let group = world.group_for(&attempt);
+            let success = if world.may_be_misplaced(group, &attempt) { Answer::Open } else { Answer::Stored };
+            world.ask(group, attempt, ApiRequest::Show(reader, watch), move |world, attempt, reply| {
+                world.conclude(&attempt, reply, success)
+            });
         });
     }
 

@@ -68,11 +68,6 @@ pub enum ApiRequest {
     LogIn(LogIn),
     /// The present user of an address.
     Resolve(PresentityKey),
-    /// What a subscription of this user to `presence` would be granted: `Admit` and `Show` in one request.
-    View {
-        watcher: PresentityKey,
-        presentity: PresentityKey,
-    },
     /// What happens to a call. `caller`: the URI or number that a trusted peer asserted.
     Decide {
         called: PresentityKey,
@@ -111,7 +106,6 @@ impl ApiRequest {
             }
             Self::SetSource(SetSource { presentity: key, .. })
             | Self::Show(_, BoardAdmission { main: key, .. })
-            | Self::View { presentity: key, .. }
             | Self::Decide { called: key, .. }
             | Self::Explain { presentity: key, .. }
             | Self::Belongings(key)

@@ -36,7 +36,6 @@ oneof! { api::ApiRequest, v1::WireApiRequest, v1::wire_api_request::Kind {
     CatchUp = CatchUp(()),
     LogIn(login) = LogIn(login),
     Resolve(address) = Resolve(address),
-    View { watcher, presentity } = View(v1::WireView { watcher, presentity }),
     Decide { called, caller } = Decide(v1::DecideRequest { called, caller }),
     Explain { watcher, presentity, package, is_owner }
         = Explain(v1::WireExplain { watcher, presentity, event: package, is_owner }),
@@ -55,6 +54,9 @@ oneof! { api::ApiRequest, v1::WireApiRequest, v1::wire_api_request::Kind {
     }
     // Only the owner knows a flow, so the API role asks each manager.
     Self::Subscriptions(_) => return Err(WireFault::Unsendable("a read of flows")),
+} from_wire {
+    // No release sends this request: a view is `Admit` and then `Show`.
+    Wire::View(_) => return Err(WireFault::Unknown("api::ApiRequest")),
 }}
 
 oneof! { api::BoardReader, v1::WireReader, v1::wire_reader::Kind {

@@ -12,11 +12,8 @@ use sip::Transport;
 
 use super::splits::MOVED;
 use super::{Agent, context};
-use crate::api::{
-    AgentCounts, ApiReply, ApiRequest, ApiTicket, BoardReader, Cause, PresentityState, WatcherState,
-};
+use crate::api::{AgentCounts, ApiReply, ApiRequest, ApiTicket, Cause, PresentityState, WatcherState};
 use crate::auth::AuthorisationRequest;
-use crate::context::pending::AfterAdmission;
 use crate::context::pending::AuthorisationPurpose;
 use crate::features::calls::decision;
 use crate::features::vouches::lookups;
@@ -59,23 +56,15 @@ impl Agent {
                 return writes::set_document(cx, &self.billing, &mut self.addresses, ticket, change, place);
             }
             ApiRequest::SetInCatalogue(change) => {
-                return writes::set_document(
-                    cx,
-                    &self.billing,
-                    &mut self.addresses,
-                    ticket,
-                    change,
-                    v1::DocumentPlace::Catalogue,
-                );
+                let place = v1::DocumentPlace::Catalogue;
+                return writes::set_document(cx, &self.billing, &mut self.addresses, ticket, change, place);
             }
             ApiRequest::ChangeCatalogue(change) if change.changes.is_empty() && change.audit.is_empty() => {
                 let reply = ApiReply::CatalogueAt(cx.shard.catalogue().version());
                 return self.catalogue.replies.hold(cx, ticket, reply);
             }
             ApiRequest::ChangeCatalogue(change) => return catalogue::change_catalogue(cx, ticket, change),
-            ApiRequest::Admit(reader, address) => {
-                return boards::admit(cx, ticket, reader, &address, AfterAdmission::Return);
-            }
+            ApiRequest::Admit(reader, address) => return boards::admit(cx, ticket, reader, &address),
             ApiRequest::Glance(reader, watches) => {
                 let glances = boards::glance(cx, &self.decisions, &reader, &watches);
                 let granted = watches.iter().zip(&glances).filter(|(_, glance)| glance.status.is_some());
@@ -99,15 +88,6 @@ impl Agent {
                 return log_in::log_in(cx, &mut self.senders, &mut self.billing, ticket, request);
             }
             ApiRequest::Resolve(address) => return reads::resolve(cx, ticket, address),
-            ApiRequest::View { watcher, presentity } => {
-                return boards::admit(
-                    cx,
-                    ticket,
-                    BoardReader::User(watcher),
-                    &presentity,
-                    AfterAdmission::Show,
-                );
-            }
             ApiRequest::Decide { called, caller } => {
                 return reads::decide_call(cx, &mut self.decisions, &self.jobs, ticket, called, caller);
             }

@@ -6,7 +6,7 @@ use super::{Agent, context, server};
 use crate::api::{ApiReply, Cause};
 use crate::auth::{Authorisation, AuthorisationRequest, BillingDecision, Invalidated, demo, peers};
 use crate::billing::Answered;
-use crate::context::pending::{AfterAdmission, AuthorisationPurpose, RecheckStep};
+use crate::context::pending::{AuthorisationPurpose, RecheckStep};
 use crate::context::{AgentOutput, TraceStep};
 use crate::features::addresses;
 use crate::operations::{boards, log_in, reads, writes};
@@ -118,10 +118,7 @@ impl Agent {
         match purpose {
             // The group may have recorded a newer catalogue while billing was asked. These replies wait for no lease, so they would
             // show the newest state by outdated rights: a view, or whether the user is online. The sender tries the next manager.
-            AuthorisationPurpose::Admit { ticket, then: AfterAdmission::Show, .. }
-            | AuthorisationPurpose::Explain { ticket, .. }
-                if cx.lacks_catalogue() =>
-            {
+            AuthorisationPurpose::Explain { ticket, .. } if cx.lacks_catalogue() => {
                 cx.outbox.reply(ticket, ApiReply::Unavailable(Cause::NotServing));
             }
             AuthorisationPurpose::Request { client, intent: Intent::Call(_) | Intent::Message(_) }
@@ -158,8 +155,8 @@ impl Agent {
             AuthorisationPurpose::Resolve { ticket, address } => {
                 reads::answer_resolve(cx, ticket, &address, authorisation)
             }
-            AuthorisationPurpose::Admit { ticket, reader, then } => {
-                boards::answer_admit(cx, ticket, &reader, then, question, authorisation)
+            AuthorisationPurpose::Admit { ticket, reader } => {
+                boards::answer_admit(cx, ticket, &reader, question, authorisation)
             }
             AuthorisationPurpose::Explain { ticket, .. }
                 if authorisation.decision == BillingDecision::Unavailable =>

@@ -12,7 +12,7 @@ use super::{Agent, context};
 use crate::api::{ApiReply, ApiRequest};
 use crate::auth::AuthorisationRequest;
 use crate::context::AgentOutput;
-use crate::context::pending::{AfterAdmission, AuthorisationPurpose};
+use crate::context::pending::AuthorisationPurpose;
 use crate::driver::Input;
 use crate::exchange::ToRouter;
 use crate::features::quotas::AccountCounts;
@@ -154,7 +154,7 @@ impl Agent {
         question: &AuthorisationRequest,
         now: Now,
     ) -> Option<AuthorisationPurpose> {
-        use AuthorisationPurpose::{Admit, Explain, Program, Report, Request};
+        use AuthorisationPurpose::{Explain, Program, Report, Request};
         let cx = &mut context!(self, now);
         match purpose {
             Request { client, intent } | Report { client, intent } if cx.has_moved_intent(&intent) => {
@@ -163,9 +163,7 @@ impl Agent {
             Program { ticket, change, .. } if cx.has_moved_key(&change.presentity) => {
                 cx.outbox.reply(ticket, MOVED)
             }
-            Admit { ticket, then: AfterAdmission::Show, .. } | Explain { ticket, .. }
-                if self.shard.has_moved(Slot::of_text(&question.subject.presentity)) =>
-            {
+            Explain { ticket, .. } if self.shard.has_moved(Slot::of_text(&question.subject.presentity)) => {
                 cx.outbox.reply(ticket, MOVED)
             }
             purpose => return Some(purpose),

@@ -119,7 +119,6 @@ pub(crate) enum AuthorisationPurpose {
     Admit {
         ticket: ApiTicket,
         reader: BoardReader,
-        then: AfterAdmission,
     },
     /// Why the user sees that.
     Explain {
@@ -170,15 +169,6 @@ pub(crate) enum RecheckStep {
     /// Billing is not asked. The answer is "unavailable" unless the agent has an answer for the key.
     IfCovered,
     Key,
-}
-
-/// What the reply to an admitted watch has.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum AfterAdmission {
-    /// The admission, with which a board reads again and again.
-    Return,
-    /// One view.
-    Show,
 }
 
 /// A command of a job that waits for the log.

@@ -17,7 +17,7 @@ use super::reads::state;
 use crate::api::{ApiReply, ApiTicket, BoardAdmission, BoardReader, Cause, Glance};
 use crate::auth::{Authorisation, AuthorisationRequest, BillingDecision};
 use crate::context::Context;
-use crate::context::pending::{AfterAdmission, AuthorisationPurpose};
+use crate::context::pending::AuthorisationPurpose;
 use crate::features::addresses;
 use crate::features::calls::decision::Decisions;
 use crate::gate::{COLLEAGUE, Reader};
@@ -32,13 +32,7 @@ struct View<'a> {
     is_in_scope: bool,
 }
 
-pub(crate) fn admit(
-    cx: &mut Context<'_>,
-    ticket: ApiTicket,
-    reader: BoardReader,
-    address: &PresentityKey,
-    then: AfterAdmission,
-) {
+pub(crate) fn admit(cx: &mut Context<'_>, ticket: ApiTicket, reader: BoardReader, address: &PresentityKey) {
     if !cx.admit_api(ticket) {
         return;
     }
@@ -51,14 +45,13 @@ pub(crate) fn admit(
         ),
         _ => AuthorisationRequest::of_address(address),
     };
-    cx.outbox.authorise(AuthorisationPurpose::Admit { ticket, reader, then }, question);
+    cx.outbox.authorise(AuthorisationPurpose::Admit { ticket, reader }, question);
 }
 
 pub(crate) fn answer_admit(
     cx: &mut Context<'_>,
     ticket: ApiTicket,
     reader: &BoardReader,
-    then: AfterAdmission,
     question: &AuthorisationRequest,
     answer: &Authorisation,
 ) {
@@ -74,17 +67,7 @@ pub(crate) fn answer_admit(
     let Some(billing) = billing else {
         return cx.outbox.reply(ticket, ApiReply::Unavailable(Cause::Billing));
     };
-    let watch = BoardAdmission { main, billing, addresses };
-    let reply = match then {
-        AfterAdmission::Return => ApiReply::Admitted(watch),
-        // The caller has resolved the address, and has chosen this group by it.
-        AfterAdmission::Show => show(
-            cx,
-            reader,
-            &BoardAdmission { main: PresentityKey::restored(&question.subject.presentity), ..watch },
-        ),
-    };
-    cx.outbox.reply(ticket, reply);
+    cx.outbox.reply(ticket, ApiReply::Admitted(BoardAdmission { main, billing, addresses }));
 }
 
 pub(crate) fn glance(

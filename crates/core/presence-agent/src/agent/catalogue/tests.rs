@@ -13,12 +13,11 @@ use super::testing::{HOME, ONE, TWO, TwoManagers, USERS, parse};
 use crate::agent::driver::Input;
 use crate::agent::testing::{Manager, config, now};
 use crate::api::{
-    ApiReply, ApiRequest, ApiTicket, BoardReader, Cause, ChangeCatalogue, SetDocument, SetSource,
-    SourceState, Write,
+    ApiReply, ApiRequest, ApiTicket, Cause, ChangeCatalogue, SetDocument, SetSource, SourceState, Write,
 };
 use crate::auth::{Authorisation, AuthorisationRequest};
 use crate::billing::Answered;
-use crate::context::pending::{AfterAdmission, AuthorisationPurpose};
+use crate::context::pending::AuthorisationPurpose;
 use crate::shard::{CommandRefusal, Founding, Level, MAX_PART, Shard, in_parts};
 use crate::{Agent, LinkId};
 
@@ -153,14 +152,17 @@ fn an_owner_with_an_older_catalogue_sends_nothing_and_gives_up_its_subscriptions
 }
 
 #[test]
-fn a_view_is_refused_if_the_catalogue_became_outdated_while_billing_was_asked() {
+fn an_explanation_is_refused_if_the_catalogue_became_outdated_while_billing_was_asked() {
     let mut managers = TwoManagers::start();
     managers.paused.insert((TWO, HOME));
     managers.ask(HOME, ApiRequest::SetInCatalogue(rules("eve", Position(0))));
     publish(&mut managers, "a secret");
-    let reader = BoardReader::User(PresentityKey::restored("eve@lab.test"));
     let answered = Answered {
-        purpose: AuthorisationPurpose::Admit { ticket: ApiTicket(1), reader, then: AfterAdmission::Show },
+        purpose: AuthorisationPurpose::Explain {
+            ticket: ApiTicket(1),
+            package: package::presence(),
+            is_owner: false,
+        },
         question: AuthorisationRequest::of_subscription(
             "eve@lab.test",
             package::PRESENCE,
