@@ -183,19 +183,18 @@ pub enum Invalidated {
 }
 
 impl AuthorisationRequest {
+    pub(crate) fn new(subject: Subject, proof: Proof, watcher: &str, realm: &str) -> AuthorisationRequest {
+        let watcher = watcher.to_owned();
+        let realm = realm.to_owned();
+        AuthorisationRequest { subject, proof, watcher, realm, accepts_cover: false, records_grant: false }
+    }
+
     /// A change of the account's own presence, which every billing system knows.
     pub(crate) fn of_publisher(account: &str, proof: Proof, realm: &str) -> AuthorisationRequest {
         let account = account.to_owned();
         let event = package::PRESENCE.to_owned();
         let subject = Subject { presentity: account.clone(), account, method: "PUBLISH", event };
-        AuthorisationRequest {
-            subject,
-            proof,
-            watcher: String::new(),
-            realm: realm.to_owned(),
-            accepts_cover: false,
-            records_grant: false,
-        }
+        Self::new(subject, proof, "", realm)
     }
 
     /// The question for the present user of an address: whether its account may watch itself.
@@ -213,16 +212,7 @@ impl AuthorisationRequest {
         let event = event.to_owned();
         let presentity = presentity.to_owned();
         let subject = Subject { account: watcher.to_owned(), method: "SUBSCRIBE", event, presentity };
-        let watcher = watcher.to_owned();
-        let realm = realm.to_owned();
-        AuthorisationRequest {
-            subject,
-            proof: Proof::Dialog,
-            watcher,
-            realm,
-            accepts_cover: false,
-            records_grant: false,
-        }
+        Self::new(subject, Proof::Dialog, watcher, realm)
     }
 }
 

@@ -96,15 +96,8 @@ impl Senders {
             event: intent.event().to_owned(),
             presentity,
         };
-        let watcher = watcher.map_or_else(String::new, |sender| sender.as_str().to_owned());
-        Ok(AuthorisationRequest {
-            subject,
-            proof: claim.proof,
-            watcher,
-            realm: realm.to_owned(),
-            accepts_cover: false,
-            records_grant: false,
-        })
+        let watcher = watcher.map_or("", |sender| sender.as_str());
+        Ok(AuthorisationRequest::new(subject, claim.proof, watcher, realm))
     }
 
     /// As [`Self::count_attempt`], for a SIP request. Behind a trusted proxy the source is the address that the proxy reports.
