@@ -121,14 +121,10 @@ impl Documents {
         let View::Presentity(_) = view else { return self.composed(key, package, view, part, presentity) };
         let shared = self.composed(key, package, View::Watcher, part, presentity);
         match presentity {
-            Some(presentity) if shared.hides_location => Arc::new(compose(
-                view,
-                &PresentityKey::restored(key),
-                package,
-                part,
-                Some(presentity),
-                &self.options,
-            )),
+            Some(presentity) if shared.hides_location => {
+                let key = PresentityKey::restored(key);
+                Arc::new(compose(view, &key, package, part, Some(presentity), &self.options))
+            }
             _ => shared,
         }
     }
@@ -145,14 +141,8 @@ impl Documents {
         // The position of the contacts changes only while they are watched.
         let Some(presentity) = presentity.filter(|_| package.name != package::REGISTRATIONS) else {
             let part = part.filter(|_| presentity.is_some());
-            return Arc::new(compose(
-                view,
-                &PresentityKey::restored(key),
-                package,
-                part,
-                presentity,
-                &self.options,
-            ));
+            let key = PresentityKey::restored(key);
+            return Arc::new(compose(view, &key, package, part, presentity, &self.options));
         };
         let position = presentity.position_of(package.name);
         let is_wanted = |cached: &&Cached| {

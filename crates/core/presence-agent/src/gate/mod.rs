@@ -194,13 +194,10 @@ impl Gate<'_> {
     pub fn show(&mut self, reader: Reader<'_>, presentity: &str, package: &'static Package) -> Arc<Composed> {
         match reader {
             Reader::User(watcher) => self.show_with(watcher, &[], presentity, package),
-            Reader::Operator => self.caches.documents.composed(
-                presentity,
-                package,
-                View::Watcher,
-                None,
-                self.shard.presentity_of(presentity),
-            ),
+            Reader::Operator => {
+                let state = self.shard.presentity_of(presentity);
+                self.caches.documents.composed(presentity, package, View::Watcher, None, state)
+            }
         }
     }
 
@@ -275,14 +272,9 @@ impl Gate<'_> {
         let sent = (!document.is_empty())
             .then(|| (package.name, Contribution { scope: "peer", document, ..Contribution::default() }));
         let entity = PresentityKey::restored(presentity).uri();
-        let composed = package.compose(
-            View::Watcher,
-            &EventState {
-                entity: &entity,
-                contributions: sent.into_iter().collect(),
-                ..EventState::default()
-            },
-        );
+        let contributions = sent.into_iter().collect();
+        let state = EventState { entity: &entity, contributions, ..EventState::default() };
+        let composed = package.compose(View::Watcher, &state);
         Arc::new(Composed { hash: placement::hash(&composed.document), ..composed })
     }
 
@@ -430,21 +422,11 @@ impl Gate<'_> {
         }
         let aliases = addresses.iter().chain(self.shard.aliases(watcher));
         let aliases: Vec<_> = aliases.map(PresentityKey::as_str).collect();
-        let watcher = rules::Watcher {
-            address: watcher,
-            aliases: &aliases,
-            confirms_unlisted: self
-                .env
-                .config
-                .settings
-                .is_on(FoundingSwitch::ConfirmUnlistedWatchers, self.shard),
-        };
-        self.caches.rules.permit(
-            self.shard,
-            catalogue,
-            &watcher,
-            (&PresentityKey::restored(presentity), state),
-            self.shard.calendar_time(self.now),
-        )
+        let settings = &self.env.config.settings;
+        let confirms_unlisted = settings.is_on(FoundingSwitch::ConfirmUnlistedWatchers, self.shard);
+        let watcher = rules::Watcher { address: watcher, aliases: &aliases, confirms_unlisted };
+        let user = (&PresentityKey::restored(presentity), state);
+        let now = self.shard.calendar_time(self.now);
+        self.caches.rules.permit(self.shard, catalogue, &watcher, user, now)
     }
 }
