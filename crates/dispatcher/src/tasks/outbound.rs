@@ -40,38 +40,33 @@ pub async fn serve(request: ConnectRequest, receiver: Arc<Receiver>, closing: Ca
         let bound = receiver.config.listeners[listener].endpoint.bind;
         let flow = Flow { transport, listener, remote, connection: number };
         let phone = Phone::new(flow, connection, receiver.clone(), closing);
-        reached = match transport {
-            Transport::Tls => {
-                match phone.handshake(logged(target, secure(bound, remote, host.as_deref(), &receiver))).await
-                {
-                    Some(stream) => {
-                        warn_of_plain_requests(&flow, &receiver);
-                        // A peer may send its own SUBSCRIBEs over this connection.
-                        let peer =
-                            receiver.config.peers.iter().position(|peer| Some(&peer.host) == host.as_ref());
-                        receiver.proxy.lock().set_peer(number, peer);
-                        let (reading, writing) = stream.into_split();
-                        tcp::exchange(reading, writing, &phone, OpenedBy::Dispatcher).await;
-                        true
-                    }
-                    None => false,
-                }
-            }
-            _ => match phone.handshake(logged(target, connect(bound, remote))).await {
-                Some(socket) => {
-                    let _ = socket.set_nodelay(true);
-                    let _ = keep_alive(&SockRef::from(&socket));
-                    retransmission::limit_pause(&socket, receiver.config.timings.retransmission);
-                    let (reading, writing) = socket.into_split();
-                    tcp::exchange(reading, writing, &phone, OpenedBy::Dispatcher).await;
-                    true
-                }
-                None => false,
-            },
-        };
+        reached = open_and_exchange(&phone, bound, host.as_deref()).await.is_some();
     }
     receiver.connections.close(number);
     receiver.connection_ended(target, number, (!reached).then(|| outbox.unsent()));
+}
+
+/// Returns when the connection has ended; `None` if it could not be opened.
+async fn open_and_exchange(phone: &Phone, bound: SocketAddr, host: Option<&str>) -> Option<()> {
+    let Phone { flow, receiver, .. } = phone;
+    let target = ServerAddress { transport: flow.transport, address: flow.remote };
+    if flow.transport == Transport::Tls {
+        let stream = phone.handshake(logged(target, secure(bound, flow.remote, host, receiver))).await?;
+        warn_of_plain_requests(flow, receiver);
+        // A peer may send its own SUBSCRIBEs over this connection.
+        let peer = receiver.config.peers.iter().position(|peer| Some(&*peer.host) == host);
+        receiver.proxy.lock().set_peer(flow.connection, peer);
+        let (reading, writing) = stream.into_split();
+        tcp::exchange(reading, writing, phone, OpenedBy::Dispatcher).await;
+    } else {
+        let socket = phone.handshake(logged(target, connect(bound, flow.remote))).await?;
+        let _ = socket.set_nodelay(true);
+        let _ = keep_alive(&SockRef::from(&socket));
+        retransmission::limit_pause(&socket, receiver.config.timings.retransmission);
+        let (reading, writing) = socket.into_split();
+        tcp::exchange(reading, writing, phone, OpenedBy::Dispatcher).await;
+    }
+    Some(())
 }
 
 /// Connects from the address to which the listener is `bound`, because Via and Contact name that address: OpenSIPS sends its requests
