@@ -244,11 +244,9 @@ impl TopologyWatcher {
         let managers = &self.known.managers;
         info!(address, version = state.version, managers = managers.len(), "Received a topology");
         gauge!(TOPOLOGY_VERSION).set(state.version as f64);
-        self.listed.send_if_modified(|listed| {
-            let changed = listed.as_slice() != managers;
-            *listed = managers.to_vec();
-            changed
-        });
+        if *self.listed.borrow() != *managers {
+            self.listed.send_replace(managers.clone());
+        }
         Ok(())
     }
 }

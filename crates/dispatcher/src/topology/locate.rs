@@ -136,11 +136,9 @@ impl Locator {
             Some(ManagerAddress { name: manager.name.clone(), sip })
         });
         let managers: Vec<_> = managers.collect();
-        self.found.send_if_modified(|found| {
-            let changed = *found != managers;
-            *found = managers;
-            changed
-        });
+        if *self.found.borrow() != managers {
+            self.found.send_replace(managers);
+        }
     }
 }
 
