@@ -114,10 +114,7 @@ enum Approve {
 /// `served`: the served domains; empty if unknown.
 pub(super) fn load(path: &Path, served: &[String]) -> Result<Loaded, LoadError> {
     let file = path.display().to_string();
-    let bytes = match std::fs::read(path) {
-        Ok(bytes) => bytes,
-        Err(error) => return Err(LoadError::Unreadable { file, error }),
-    };
+    let bytes = std::fs::read(path).map_err(|error| LoadError::Unreadable { file: file.clone(), error })?;
     let mut loaded = read(&file, &bytes, served)?;
     let unknown = loaded.accounts.unknown_watchers().into_iter().map(ToString::to_string).collect();
     loaded.warnings.extend(sheets::warning(("`allowed` has names that no account has", unknown)));
@@ -166,13 +163,11 @@ fn parse(file: &str, text: &str) -> Result<Loaded, LoadError> {
     // The key is left out: the line is enough.
     let place = |problem: &Problem| problem.line().map_or(file.to_owned(), |line| format!("{file}:{line}"));
     let accounts = read.map_err(|problem| LoadError::Unusable(format!("{}: {problem}", place(&problem))))?;
-    match accounts.is_empty() {
-        true => Err(LoadError::Empty { file: file.to_owned(), what: "[[account]]" }),
-        false => Ok(Loaded {
-            accounts,
-            warnings: Vec::from_iter(sheets::warning((HolderField::PASSED_OVER, passed_over))),
-        }),
+    if accounts.is_empty() {
+        return Err(LoadError::Empty { file: file.to_owned(), what: "[[account]]" });
     }
+    let warnings = Vec::from_iter(sheets::warning((HolderField::PASSED_OVER, passed_over)));
+    Ok(Loaded { accounts, warnings })
 }
 
 /// Removes an invalid name, department, mail address or id from an `[[account]]`, and adds its line and the reason to `passed_over`.
