@@ -7,7 +7,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::ops::Range;
+use std::ops::{Bound, Range};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
@@ -103,13 +103,8 @@ impl Block {
     }
 
     fn has_any(&self, people: &BTreeSet<Box<str>>) -> bool {
-        people
-            .range::<str, _>((
-                std::ops::Bound::Included(&*self.first),
-                std::ops::Bound::Included(&*self.last),
-            ))
-            .next()
-            .is_some()
+        let names = (Bound::Included(&*self.first), Bound::Included(&*self.last));
+        people.range::<str, _>(names).next().is_some()
     }
 }
 

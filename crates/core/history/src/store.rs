@@ -352,11 +352,8 @@ impl Store {
         let sealed =
             self.files.values().flatten().filter(|file| file.bytes > 0).map(|file| (&file.path, file.bytes));
         let open = |(path, bytes): (&PathBuf, u64)| {
-            Ok((
-                path.file_name().unwrap_or_default().to_string_lossy().into_owned(),
-                File::open(path)?,
-                bytes,
-            ))
+            let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+            Ok((name, File::open(path)?, bytes))
         };
         sealed.chain([(&self.journal.path, self.journal.bytes)]).map(open).collect()
     }

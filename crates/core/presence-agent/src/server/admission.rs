@@ -59,11 +59,8 @@ impl Server<'_> {
         // on.
         if intent.is_of_watcher() && !cx.gate.may_reach(account, domain) {
             self.reject_dialog(cx, &intent, account);
-            return self.responder.refuse_stateless(
-                cx,
-                client,
-                &Refusal::Forbidden("Presentity Of Another Tenant"),
-            );
+            let refusal = Refusal::Forbidden("Presentity Of Another Tenant");
+            return self.responder.refuse_stateless(cx, client, &refusal);
         }
         let admitted = limits::check_source_limit(cx, &client, &intent, &question);
         if let Err(refusal) = admitted.and_then(|()| limits::check_shortage(cx, &client, &intent)) {
@@ -265,17 +262,10 @@ impl Server<'_> {
                     }
                     _ if authorisation.unknown_presentity => return Err(Refusal::UnknownPresentity),
                     Some(WatcherStatus::Active) => {
-                        message.sees_recipient = cx.gate.shows_anything(
-                            account,
-                            &authorisation.addresses,
-                            message.presentity.as_str(),
-                        );
-                        if let Some(reason) = decision::visible_refusal(
-                            cx,
-                            &message.presentity,
-                            account,
-                            &authorisation.addresses,
-                        ) {
+                        let recipient = &message.presentity;
+                        let aliases = &authorisation.addresses;
+                        message.sees_recipient = cx.gate.shows_anything(account, aliases, recipient.as_str());
+                        if let Some(reason) = decision::visible_refusal(cx, recipient, account, aliases) {
                             return Err(Refusal::Denied { status: 480, reason });
                         }
                     }

@@ -80,11 +80,8 @@ impl Server<'_> {
                     if cx.outbox.routing.has_other_groups {
                         let account = shard::account_hash(&subscribe.watcher);
                         cx.outbox.trace_step(client.id.key, TraceStep::Proposed);
-                        return cx.outbox.propose_counted(
-                            Waiting::Commit { client, intent },
-                            command,
-                            account,
-                        );
+                        let waiting = Waiting::Commit { client, intent };
+                        return cx.outbox.propose_counted(waiting, command, account);
                     }
                 }
                 Kind::Subscribe(command)

@@ -199,19 +199,9 @@ impl PbxSide {
             return cx.refuse(request, from, cx.presence.unavailable());
         }
         if cx.presence.settings.limit_wrong_passwords.unwrap_or(self.limits_wrong_passwords_by_default) {
-            let phone = cx
-                .presence
-                .forwarder
-                .reported_source(request, from)
-                .map_or(from.remote, |reported| reported.0);
-            let admission = self.passwords.admit(
-                key,
-                request,
-                at,
-                &Flow { remote: phone, ..*from },
-                &cx.presence.local,
-                now,
-            );
+            let reported = cx.presence.forwarder.reported_source(request, from);
+            let phone = Flow { remote: reported.map_or(from.remote, |reported| reported.0), ..*from };
+            let admission = self.passwords.admit(key, request, at, &phone, &cx.presence.local, now);
             if !cx.presence.enforce(request, from, admission, Excess::WrongPasswords, cx.network) {
                 return;
             }

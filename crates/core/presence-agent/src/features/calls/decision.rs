@@ -108,15 +108,12 @@ impl Decisions {
         }
         match question.asker {
             Asker::Api(ticket) if cx.shard.has_moved(Slot::of(&question.called)) => {
-                cx.outbox
-                    .push(AgentOutput::Reply { ticket, reply: ApiReply::Refused(CommandRefusal::Moved) });
+                cx.outbox.reply(ticket, ApiReply::Refused(CommandRefusal::Moved));
             }
             Asker::Dispatcher { link, request, .. } if !cx.env.holds(&question.called) => {
                 let group = cx.env.slots.group_of(Slot::of(&question.called));
-                cx.outbox.pass_request(
-                    group,
-                    RoutedRequest { link, message: request, main: Some(question.called) },
-                );
+                let routed = RoutedRequest { link, message: request, main: Some(question.called) };
+                cx.outbox.pass_request(group, routed);
             }
             _ if step == Step::Caller => question.answer(cx, answer, &self.denials),
             _ => self.proceed(cx, id, question),
