@@ -72,7 +72,7 @@ mod vouches;
 ///
 /// The caller also
 ///
-/// * passes on what only this half understands: [`Self::acknowledge`], [`Self::registered`], [`Self::handle_hop`],
+/// * passes on what only this half understands: [`Self::pass_unchecked`], [`Self::registered`], [`Self::handle_hop`],
 ///   [`Self::handle_flow_closed`] and [`Self::handle_connection_ended`];
 /// * returns the outcome of each report and question: [`Self::own_request_answered`] or [`Self::own_requests_refused`];
 /// * calls [`Self::handle_timeout`] at the time of [`Self::poll_timeout`], and every 500 ms while there is an upstream.
@@ -288,8 +288,8 @@ impl PbxSide {
         self.forward(request, from, &ViaParameters { offer: None, ..parameters }, &sender, cx);
     }
 
-    /// Sends a request to the managers that seemed to be for a phone. It has not met the limit of refusals yet.
-    fn hand_back_unchecked(&mut self, request: &Message, from: &Flow, cx: &mut Context) {
+    /// Sends a request to the managers that has not met the limit of refusals yet.
+    pub fn pass_unchecked(&mut self, request: &Message, from: &Flow, cx: &mut Context) {
         match request.method() {
             Method::Ack => self.acknowledge(request, from, cx),
             Method::Cancel => cx.presence.cancel(request, from, cx.now, cx.network),

@@ -262,16 +262,12 @@ impl Proxy {
         if self.pbxs.takes_request(request, from, cx) {
             return;
         }
-        match request.method() {
-            Method::Ack => self.pbxs.acknowledge(request, from, cx),
-            Method::Cancel => cx.presence.cancel(request, from, now, cx.network),
-            _ if is_probe => cx.presence.answer_probe(request, from, now, cx.network),
-            _ if is_keep_alive(request) => cx.presence.answer_keep_alive(request, from, cx.network),
-            _ => {
-                if cx.presence.check_source(request, from, now, cx.network) {
-                    self.pbxs.request_managers(request, from, &SenderAuthentication::Unverified, cx);
-                }
-            }
+        if is_probe {
+            cx.presence.answer_probe(request, from, now, cx.network);
+        } else if is_keep_alive(request) {
+            cx.presence.answer_keep_alive(request, from, cx.network);
+        } else {
+            self.pbxs.pass_unchecked(request, from, cx);
         }
     }
 

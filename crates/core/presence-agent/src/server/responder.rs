@@ -130,12 +130,11 @@ impl Responder {
 
     /// Passes a request to the group of this presentity.
     pub(super) fn forward(&mut self, cx: &mut Context<'_>, client: ClientRequest, main: PresentityKey) {
-        self.transactions.abandon(&client.transaction);
-        cx.outbox.pending.note_passed(client.id.key, cx.now.monotonic);
-        pass_request(cx, placement::Slot::of(&main), client.link, client.request, Some(main));
+        let slot = Slot::of(&main);
+        self.pass_on(cx, ClientRequest { main_address: Some(main), ..client }, slot);
     }
 
-    /// Passes a request to the group that has got its slot by a split.
+    /// Passes a request to the group of a slot, as after a split.
     pub fn pass_on(&mut self, cx: &mut Context<'_>, client: ClientRequest, slot: Slot) {
         self.transactions.abandon(&client.transaction);
         cx.outbox.pending.note_passed(client.id.key, cx.now.monotonic);

@@ -166,7 +166,7 @@ impl PbxSide {
                         &cx.presence.local,
                         self.relay.flow_key(),
                     ) {
-                        Route::Managers => self.hand_back_unchecked(message, &from, cx),
+                        Route::Managers => self.pass_unchecked(message, &from, cx),
                         _ => self.refuse_for_phone(message, &from, ProxyRefusal::SentBack, cx),
                     }
                 }
