@@ -7,9 +7,6 @@ use crate::findings::{ClusterVerdict, FindingKind, PhonesServed, ServicePart};
 use crate::observations::{Observations, WorkArea};
 use crate::words;
 
-/// Begins the reason of a failure that not every auth-adapter has. The addresses of the adapters and a colon follow.
-const ONLY_AT: &str = "only at auth-adapter ";
-
 /// Adds the finding about the load of billing. Changes the remedy of `requests_failing`, so the outcomes must be judged first.
 pub(crate) fn judge(observations: &Observations, verdict: &mut ClusterVerdict) {
     let Some(load) = observations.billing.filter(|load| load.is_down || load.is_slow) else { return };
@@ -57,7 +54,8 @@ pub fn billing_health(reports: &[(String, Health)]) -> Option<Health> {
         }
     }
     if !failing.is_empty() && failing.len() < reports.len() {
-        sum.last_error = format!("{ONLY_AT}{}: {}", words::some(failing.into_iter()), sum.last_error);
+        let adapters = words::some(failing.into_iter());
+        sum.last_error = format!("only at auth-adapter {adapters}: {}", sum.last_error);
     }
     // A manager asks a second adapter if the first has no answer, so an adapter that alone has lost billing is no outage.
     // An adapter of 0.5.0 reports no load, so its last call decides.
@@ -66,12 +64,6 @@ pub fn billing_health(reports: &[(String, Health)]) -> Option<Health> {
     let loads = reports.iter().filter_map(|(_, health)| health.billing);
     sum.billing = loads.filter(|load| is_down_at_all || !load.is_down).reduce(BillingLoad::plus);
     Some(sum)
-}
-
-/// Returns the adapters that [`billing_health`] has named in a reason. A finding must not quote the rest, which may name users.
-pub(crate) fn failing_adapters(reason: &str) -> Option<&str> {
-    let (adapters, _) = reason.strip_prefix(ONLY_AT)?.split_once(": ")?;
-    Some(adapters)
 }
 
 /// Returns the rate, the latency and the queue in words, such as `480 answers a second in 21 ms, none queued`. `is_failing`: the
@@ -146,15 +138,11 @@ mod tests {
     }
 
     #[test]
-    fn an_adapter_that_fails_alone_is_named_without_its_reason() {
-        let with_one_failing = crate::judge(&with_adapters(working(), cut_off())).findings;
-        let with_both_failing = crate::judge(&with_adapters(cut_off(), cut_off())).findings;
+    fn an_adapter_that_fails_alone_is_named_in_the_reason() {
+        let reason = |first, second| with_adapters(first, second).failing_work.remove(0).reason;
 
-        let [finding] = &with_one_failing[..] else { panic!("{with_one_failing:?}") };
-        assert_eq!(finding.kind, FindingKind::BillingFailing);
-        assert!(finding.text.contains("Only auth-adapter [::2]:9100 fails"), "{finding:?}");
-        assert!(!finding.text.contains("alice"));
-        assert!(with_both_failing.iter().all(|finding| !finding.text.contains("9100")));
+        assert_eq!(reason(working(), cut_off()), "only at auth-adapter [::2]:9100: alice: no answer");
+        assert_eq!(reason(cut_off(), cut_off()), "alice: no answer");
     }
 
     #[test]

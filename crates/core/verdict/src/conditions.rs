@@ -163,12 +163,7 @@ fn failing(FailingWork { area, title, reason, observers }: &FailingWork) -> Find
         }
         WorkArea::Rival => return second_cluster(title.split_once(' ').map_or("", |(_, name)| name)),
         WorkArea::Billing => {
-            let mut cause =
-                "The last call to billing has failed, or the accounts file cannot be used.".to_owned();
-            if let Some(adapters) = crate::billing::failing_adapters(reason) {
-                cause += &format!(" Only auth-adapter {adapters} fails; another adapter reports no failure.");
-            }
-            billing_failing(&cause)
+            billing_failing("The last call to billing has failed, or the accounts file cannot be used.")
         }
         WorkArea::Adapters => {
             billing_failing("No auth-adapter answers, so the state of billing itself is unknown.")

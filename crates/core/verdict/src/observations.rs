@@ -125,7 +125,7 @@ pub struct FailingWork {
     pub area: WorkArea,
     /// Such as `billing` or `connector teams`.
     pub title: String,
-    /// A finding quotes only the reason of the clock and the adapters in that of billing, because a reason may name users.
+    /// A finding quotes only the reason of the clock, because other reasons may name users.
     pub reason: String,
     /// The names of the managers at which the work fails.
     pub observers: Vec<String>,
