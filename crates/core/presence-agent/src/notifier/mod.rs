@@ -381,13 +381,15 @@ impl Notifier {
             match output {
                 ClientOutput::Retransmit(bytes, tag) => {
                     let tag = tag.clone();
-                    // Without a lease another manager may own the subscription, and this copy could follow its newer NOTIFY.
-                    if !cx.now.has_lease()
-                        && let NotifyTarget::Subscription { id, .. } = tag
+                    // This copy could follow a newer NOTIFY of another owner. The lease alone does not exclude that: a snapshot may have
+                    // moved the subscription, and `continue_scan` ends its transaction only later.
+                    if let NotifyTarget::Subscription { id, .. } = tag
+                        && let Some(subscription) = cx.shard.subscription(id)
+                        && (subscription.owner != cx.config.node || !cx.now.has_lease())
                     {
                         log_subscription!(
-                            cx.shard.subscription(id),
-                            "Withheld a retransmission: this manager has no lease"
+                            Some(subscription),
+                            "Withheld a retransmission: this manager has no lease, or is not the owner"
                         );
                         continue;
                     }
