@@ -10,9 +10,11 @@
 //! 4. Each later lease is valid only after the owner has applied the leader's log, and so has lost the subscriptions (`lease`). The leader
 //!    itself must have applied all that earlier leaders wrote; the later takeovers are its own.
 //!
-//! The consumer skips step 3 for a planned move, and for an owner that is removed, has restarted, or has reported that it cannot serve.
-//! `lease` describes a short gap in step 4. In these cases both owners may send for less than a lease. The new owner numbers its messages
-//! from a higher epoch, so a phone that has one of them rejects the old owner's.
+//! The consumer skips step 3 for a planned move, for a refresh that reaches another manager, and for an owner that is removed, has
+//! restarted, or has reported that it cannot serve. The old owner then sends until it has applied the move, or until its lease ends.
+//! `lease` describes a short gap in step 4. And the lease is checked when a message is made, so a pause or a slow link can deliver the
+//! message later. In all these cases the epoch decides: the new owner numbers its messages from a higher epoch, so a phone that has one of
+//! them rejects the old owner's (RFC 3261 section 12.2.2).
 
 use std::time::Duration;
 
