@@ -292,7 +292,7 @@ impl<'a> Account<'a> {
     /// Answers the first challenge with a supported algorithm.
     fn authorization(&self, challenged: &Message, method: &str, uri: &str) -> Result<String, String> {
         let challenge = Challenge::of(challenged)
-            .ok_or("no challenge has a supported digest algorithm (MD5, SHA-256, SHA-512-256)")?;
+            .ok_or("no challenge has a supported digest algorithm (MD5, SHA-256, SHA-512-256) with a realm, a nonce and no other qop than auth")?;
         let account = ClientAccount { username: self.user.to_owned(), password: self.password.to_owned() };
         let cnonce = format!("{:016x}", rand::random::<u64>());
         let (_, credentials) = challenge.answer(&account, method, uri, &cnonce);
