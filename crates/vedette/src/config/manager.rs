@@ -19,6 +19,9 @@ use subscription_manager::{Auth, ManagerConfig, ManagerCustomers};
 
 use super::{Advertise, Problems, Settings, home, lacks, networks};
 
+/// The number of groups with which a cluster is founded.
+pub const DEFAULT_GROUPS: u32 = 1;
+
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Manager {
@@ -137,7 +140,10 @@ impl Settings {
                 sip: known_sip,
                 advertise,
                 site: own.site.clone().or(listed).unwrap_or_default(),
-                declared: Declared { members: members.collect(), groups: own.groups.unwrap_or(1).max(1) },
+                declared: Declared {
+                    members: members.collect(),
+                    groups: own.groups.unwrap_or(DEFAULT_GROUPS).max(1),
+                },
                 keys: Keys::new(secret.derive("members").keys().map(|key| key.sign(&[]))),
                 secrets: secret.ids(),
                 data,

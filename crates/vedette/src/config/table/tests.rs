@@ -252,7 +252,7 @@ fn meaning(mut settings: Settings) -> String {
             names.iter().map(|name| Algorithm::parse(name).unwrap()).collect();
     }
     let manager = &mut settings.manager;
-    manager.groups.get_or_insert(1);
+    manager.groups.get_or_insert(crate::config::manager::DEFAULT_GROUPS);
     manager.rebuild_after_seconds.get_or_insert(cluster::Spread::default().rebuild_after.unwrap().as_secs());
     manager.finish_upgrade_seconds.get_or_insert(cluster::Levels::default().raise_after.unwrap().as_secs());
     let web = &settings.http.web;
