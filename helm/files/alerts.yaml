@@ -141,7 +141,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.pod }} gets no response from the billing system; phones without a cached authorisation are refused"
+          summary: "{{ $labels.pod }} gets no response from the billing system; unless another adapter does, phones without a cached authorisation are refused"
           runbook_url: docs/monitoring.md#vedettebillingdown
       - alert: VedetteBillingSlow
         # A power return at one customer ends sooner.

@@ -611,7 +611,7 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: sip, pod: a, severity: critical}
             exp_annotations:
-              summary: a gets no response from the billing system; phones without a cached authorisation are refused
+              summary: a gets no response from the billing system; unless another adapter does, phones without a cached authorisation are refused
               runbook_url: docs/monitoring.md#vedettebillingdown
       - {alertname: VedetteBillingDown, eval_time: 4m, exp_alerts: []}
 
