@@ -971,7 +971,8 @@ class Trial:
         """chart and image of the last release are scaled, and upgraded with their values; on several nodes two managers share a node"""
         chart, image = last_release()
         with cordoned(spare := nodes()[2:]):
-            stored = self.begin_with_data(chart, **image)
+            # Otherwise the third manager would wait for a cordoned node.
+            stored = self.begin_with_data(chart, managers__spread="false", **image)
         kubectl("scale", "deployment/vedette-api", "--replicas=3")
         self.upgrade(image__repository=self.repository, image__tag=self.tag)
         self.report.line("upgraded", (found := replicas("deployment/vedette-api")) == 3, f"{found} API pods (expected 3)")
