@@ -115,6 +115,12 @@ fn a_stale_answer_does_not_end_the_recheck_of_a_subscription() {
     }
 }
 
+/// In this seed the adapter restarts during a walk over all accounts. Its open questions fail, so the walk pauses for 2 s.
+#[test]
+fn a_walk_goes_on_after_a_restart_of_the_adapter() {
+    assert_eq!(run(10_064), Ok(()));
+}
+
 /// Without this, the comparison would also pass if no shortcut were ever taken.
 #[test]
 fn phones_that_return_cost_one_question_each_only_if_billing_marks_answers_with_an_ha1() {

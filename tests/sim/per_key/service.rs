@@ -40,6 +40,8 @@ pub struct Service {
     pub outputs: Vec<ToPhone>,
     agent: Agent,
     incarnation: u64,
+    /// The failures of the adapter that `disturbed_at` includes. A restart of the adapter also fails questions, outside [`Self::perform`].
+    noted_failures: u64,
     catalogue: Catalogue,
     events: BTreeMap<(u64, u64), Event>,
     inserted: u64,
@@ -101,6 +103,7 @@ impl Service {
             outputs: Vec::new(),
             agent: new_agent(1, now),
             incarnation: 1,
+            noted_failures: 0,
             catalogue: Catalogue::default(),
             events: BTreeMap::new(),
             inserted: 0,
@@ -293,7 +296,6 @@ impl Service {
 
     /// Performs the outputs of the agent and the adapter, until neither has any.
     fn perform(&mut self) {
-        let failures = self.adapter.failures;
         loop {
             while let Some(output) = self.agent.poll_output() {
                 self.perform_output(output);
@@ -309,7 +311,8 @@ impl Service {
                 }
             }
         }
-        if self.adapter.failures > failures {
+        if self.adapter.failures > self.noted_failures {
+            self.noted_failures = self.adapter.failures;
             self.disturbed_at = self.now;
         }
     }
