@@ -58,7 +58,8 @@ fn the_text_of_a_clause_names_only_arguments_of_that_clause() {
 
 #[test]
 fn some_rule_makes_each_clause() {
-    let code = sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."));
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
+    let code = sources(&root.join("crates")) + &sources(&root.join("proto"));
     let calls = code.split("reasons::").filter_map(|rest| rest.split_once('('));
     let called: BTreeSet<_> = calls.map(|(name, _)| name).collect();
 
