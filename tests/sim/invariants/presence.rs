@@ -135,6 +135,7 @@ impl World {
             (DECIDED_WITHIN, self.check_decisions()),
             (SPREAD_WITHIN, self.check_spread()),
             (SETTLES_WITHIN, self.check_recovered()),
+            (SETTLES_WITHIN, self.check_released()),
             (SETTLES_WITHIN, self.check_calls_are_shown()),
             (SETTLES_WITHIN, phones.try_for_each(|phone| self.check_watcher(phone))),
         ];

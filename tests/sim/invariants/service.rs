@@ -124,6 +124,23 @@ impl World {
         self.report_check(result);
     }
 
+    /// Checks that no agent keeps a subscription that the log has ended or given to another manager.
+    pub fn check_released(&self) -> Check {
+        for (number, group) in self.groups.iter().enumerate() {
+            for node in group.log.members() {
+                let Some(replica) = self.managers[node].replicas.get(&number) else { continue };
+                let kept = replica.agent.counts().owned;
+                let subscriptions = group.committed.shard().subscriptions();
+                let owned = subscriptions.filter(|(_, stored)| stored.owner == node_id(node)).count();
+                if kept > owned {
+                    let detail = format!("node {node} has {kept} in group {number}, and owns {owned}");
+                    return Rule::OneOwner.broken("a former owner keeps a subscription", detail);
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// Checks that every replica serves and has caught up, and that the changes of the topology are completed.
     pub fn check_recovered(&self) -> Check {
         for (number, group) in self.groups.iter().enumerate() {
