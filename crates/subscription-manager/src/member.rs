@@ -185,7 +185,7 @@ fn start_health(
         api.dispatchers.reached(),
     );
     background.spawn("health of work", collecting);
-    background.spawn("health of backups", backups.share(api.clone()));
+    background.spawn("health of backups", backups.share(node.members(), node.topology(), node.id()));
     background.spawn("vitals", recording);
     background.spawn("verdicts", services.admin.clone().publish_verdicts());
 }
@@ -193,7 +193,12 @@ fn start_health(
 fn start_history(link: &ApiLink, neighbours: &Neighbours, adopted: watch::Sender<bool>, background: &Phase) {
     let api = &neighbours.api;
     let Some((recorder, reader)) = neighbours.recorder.clone().zip(api.history.clone()) else { return };
-    let filler = GapFiller { recorder, api: api.clone() };
+    let filler = GapFiller {
+        recorder,
+        members: api.members.clone(),
+        topology: api.topology.clone(),
+        me: api.system.node(),
+    };
     background.spawn("adoption of histories", in_pool(adoption::run(link.clone(), reader, adopted)));
     background.spawn("gaps of the history", in_pool(filler.run()));
 }
@@ -210,7 +215,11 @@ fn start_links(parts: &ManagerParts, neighbours: &Neighbours, phases: &Phases) {
         phases.background.spawn("servers of a peer", locating);
     }
     let managers = Arc::new(ManagerLinks {
-        api: api.clone(),
+        demux: api.demux.clone(),
+        topology: api.topology.clone(),
+        members: api.members.clone(),
+        dispatchers: api.dispatchers.clone(),
+        boards: api.boards.clone(),
         recorder: neighbours.recorder.clone(),
         undeleted: Default::default(),
         stop: phases.links.stopping(),

@@ -11,7 +11,7 @@ use presence_agent::api::{AddressUser, ApiReply, ApiRequest, CatalogueState, Cau
 use reasons::ClauseCode;
 use rpc::RefusalCause;
 
-use placement::{GroupId, NodeId, PresentityKey, Slot, SlotTable, Topology, timeouts};
+use placement::{GroupId, PresentityKey, Slot, SlotTable, Topology, timeouts};
 use presence::position::Position;
 use presence_agent::shard::CommandRefusal;
 use tokio::sync::{oneshot, watch};
@@ -238,11 +238,6 @@ impl ApiLink {
 }
 
 impl MemberApi {
-    /// Returns the members besides this manager.
-    pub(crate) fn other_members(&self) -> Vec<NodeId> {
-        self.topology.borrow().members.keys().copied().filter(|node| *node != self.system.node()).collect()
-    }
-
     /// Returns the limits in force.
     pub fn limits(&self) -> LinkLimits {
         self.limits.borrow().links

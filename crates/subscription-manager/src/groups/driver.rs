@@ -14,7 +14,7 @@ use bytes::Bytes;
 use cluster::{CaptureReply, Group, GroupEvent, GroupEvents};
 use futures_util::stream::{self, BoxStream, SelectAll, StreamExt};
 use history::Recorder;
-use placement::{PresentityKey, rendezvous};
+use placement::{PresentityKey, Topology, rendezvous};
 use presence::position::Position;
 use presence::time::Timestamp;
 use presence_agent::api::{AgentCounts, ApiRequest, ApiTicket, CatalogueState};
@@ -35,7 +35,7 @@ use crate::groups::office::{KnownPbxs, Office};
 use crate::history::writer::HistoryWriter;
 use crate::links::spans::Tracer;
 use crate::metrics::{Gauges, Meters, Tally};
-use crate::reload::ManagerCustomers;
+use crate::reload::{ManagerCustomers, ManagerLimits};
 use crate::routing::demux::Routes;
 use crate::routing::input::DriverInput;
 
@@ -44,14 +44,18 @@ pub struct Driver {
     shell: ManagerShell,
     events: GroupEvents,
     inputs: mpsc::Receiver<DriverInput>,
+    topology: watch::Receiver<Arc<Topology>>,
     routes: watch::Receiver<Routes>,
     /// The connected dispatchers.
     reached: watch::Receiver<BTreeMap<SocketAddr, LinkId>>,
     ways: watch::Receiver<ProxyWays>,
     /// The resource that is short, if any.
     shortage: watch::Receiver<Option<Bound>>,
+    limits: watch::Receiver<ManagerLimits>,
     customers: watch::Receiver<Arc<ManagerCustomers>>,
     pbxs: watch::Receiver<KnownPbxs>,
+    /// The deadlines of writes arrive in its log time.
+    system: Group,
     /// As last reported to the router.
     status: Option<AgentStatus>,
     last_ticket: ApiTicket,
@@ -151,9 +155,12 @@ impl Driver {
             routes: known,
             own,
             routed: Vec::new(),
-            api: api.clone(),
+            links: api.dispatchers.clone(),
+            auth: api.auth.clone(),
+            demux: demux.clone(),
             replies: BTreeMap::new(),
             catalogues: catalogues.clone(),
+            boards: api.boards.clone(),
             history: HistoryWriter::new(recorder.clone(), id, demux.clone()),
             tracer: Tracer::new(config.traces.clone(), id),
             meters: Meters::registered(tally.clone()),
@@ -165,12 +172,15 @@ impl Driver {
             shell,
             events,
             inputs,
+            topology: topology.clone(),
             routes,
             reached,
             ways,
             shortage: shortage.clone(),
+            limits: api.limits.clone(),
             customers: customers.clone(),
             pbxs: api.pbxs.subscribe(),
+            system: api.system.clone(),
             status: None,
             last_ticket,
             gauges,
@@ -252,7 +262,7 @@ impl Driver {
             }
             if Instant::now() >= self.shell.clock.at(self.agent.poll_timeout()) {
                 let now = self.now();
-                let topology = self.shell.api.topology.borrow().clone();
+                let topology = self.topology.borrow().clone();
                 log::handle_timeout(&mut self.agent, &self.shell.group, &topology, now);
             }
         }
@@ -277,7 +287,7 @@ impl Driver {
 
     /// Allows further NOTIFYs through the dispatchers that keep up. Returns when to look at the others again.
     fn allow_notifies(&mut self) -> Option<sip::Instant> {
-        let lagging = self.shell.api.dispatchers.lagging();
+        let lagging = self.shell.links.lagging();
         let now = self.now();
         let check_at = (!lagging.is_empty()).then(|| now.monotonic + LAG_CHECK);
         self.agent.allow_notifies(NOTIFIES, lagging, now);
@@ -303,13 +313,13 @@ impl Driver {
         stream::select_all([
             wakeups.boxed(),
             stream::once(shutdown.cancelled_owned()).map(|()| Signal::Shutdown).boxed(),
-            changes(&self.shell.api.topology, Signal::Topology),
+            changes(&self.topology, Signal::Topology),
             changes(&self.routes, Signal::Routes),
             changes(&self.reached, Signal::Dispatchers),
             changes(&self.ways, Signal::Ways),
-            changes(&self.shell.api.dispatchers.regained(), Signal::AddressReturned),
+            changes(&self.shell.links.regained(), Signal::AddressReturned),
             changes(&self.shortage, Signal::Shortage),
-            changes(&self.shell.api.limits, Signal::Limits),
+            changes(&self.limits, Signal::Limits),
             changes(&self.customers, Signal::Customers),
             changes(&self.pbxs, Signal::Pbxs),
             self.shell.jobs.wakeups().map(|()| Signal::Jobs).boxed(),
@@ -335,19 +345,19 @@ impl Driver {
                 self.agent.handle_ways(ways, self.now());
             }
             Signal::AddressReturned => {
-                let next_hops = self.shell.api.dispatchers.regained().borrow().clone();
+                let next_hops = self.shell.links.regained().borrow().clone();
                 for next_hop in next_hops {
                     self.agent.retry_notifies(next_hop, self.now());
                 }
             }
             Signal::Shortage => self.agent.set_shortage(*self.shortage.borrow()),
             Signal::Limits => {
-                let limits = *self.shell.api.limits.borrow();
+                let limits = *self.limits.borrow();
                 self.agent.set_limits(&limits.agent, limits.links.people);
             }
             Signal::Customers => {
                 let customers = self.customers.borrow().clone();
-                self.shell.api.demux.set_domains(&customers.domains);
+                self.shell.demux.set_domains(&customers.domains);
                 self.agent.set_customers(&customers.domains, &customers.tenants, self.now());
             }
             Signal::Pbxs => self.follow_pbxs(),
@@ -362,7 +372,7 @@ impl Driver {
 
     /// Passes the level of the cluster and the drained state of this manager to the agent.
     fn follow_topology(&mut self) {
-        let topology = self.shell.api.topology.borrow();
+        let topology = self.topology.borrow();
         let group = &self.shell.group;
         self.agent.set_withdrawn(self.shell.routes.is_withdrawn(&topology, group.node(), group.id()));
         self.agent.set_level(topology.level);
@@ -411,7 +421,7 @@ impl Driver {
             GroupEvent::Capture(reply) => self.capture(reply),
             GroupEvent::Split { entry, split, reply } => {
                 self.apply(entry, now);
-                self.shell.api.demux.with_router(|router, now| router.split(&split, now));
+                self.shell.demux.with_router(|router, now| router.split(&split, now));
                 let child = runtime::long_step(|| self.agent.split(&split, now)).await;
                 let chunks = child.snapshot().chunks();
                 reply.send(Box::new(child), Box::new(chunks));
@@ -465,7 +475,6 @@ impl Driver {
         }
         self.perform();
         self.shell
-            .api
             .boards
             .handle_changes_in(|slot| self.agent.slots().group_of(slot) == self.shell.group.id());
     }
@@ -534,7 +543,7 @@ impl Driver {
         if !self.shell.own.take_wakeup() {
             return;
         }
-        let inputs = self.shell.api.demux.with_router(|router, _| router.poll_agent(self.shell.group.id()));
+        let inputs = self.shell.demux.with_router(|router, _| router.poll_agent(self.shell.group.id()));
         self.follow_routes();
         let now = self.now();
         for mut input in inputs {
@@ -554,7 +563,7 @@ impl Driver {
         if let Some(Timestamp(deadline)) = request.deadline_mut() {
             *deadline = deadline
                 .saturating_add(self.shell.group.now().log)
-                .saturating_sub(self.shell.api.system.now().log)
+                .saturating_sub(self.system.now().log)
                 .max(1);
         }
     }
@@ -563,7 +572,7 @@ impl Driver {
         self.shell.history.report_each_second(self.agent.applied());
         self.shell.history.follow_time(&self.shell.group);
         self.shell.jobs.show_gauges();
-        let programs = self.shell.api.boards.programs_in(self.shell.group.id(), &self.shell.routes.slots);
+        let programs = self.shell.boards.programs_in(self.shell.group.id(), &self.shell.routes.slots);
         self.gauges.show(&self.agent.counts(), programs);
     }
 
@@ -577,10 +586,7 @@ impl Driver {
 
     fn report_status(&mut self, status: AgentStatus) {
         if self.status.replace(status) != Some(status) {
-            self.shell
-                .api
-                .demux
-                .with_router(|router, now| router.set_status(self.shell.group.id(), status, now));
+            self.shell.demux.with_router(|router, now| router.set_status(self.shell.group.id(), status, now));
         }
     }
 
@@ -588,7 +594,7 @@ impl Driver {
     fn leave(mut self) -> GroupEvents {
         self.shell.history.report(self.agent.applied());
         self.gauges.show(&AgentCounts::default(), 0);
-        self.shell.api.demux.with_router(|router, now| router.remove_agent(self.shell.group.id(), now));
+        self.shell.demux.with_router(|router, now| router.remove_agent(self.shell.group.id(), now));
         let Driver { agent, events, .. } = self;
         runtime::allocator::spawn_large(move || drop(agent));
         events

@@ -8,17 +8,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::Clocks;
+use cluster::{Clocks, Members};
 use futures_util::future::join_all;
+use placement::{NodeId, Topology};
 use prost::Message;
 use proto::v1::{Health, Work};
 use rpc::v1::backup_health_client::BackupHealthClient;
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tracing::warn;
-
-use super::WorkKind;
-use crate::groups::api_link::MemberApi;
 
 /// Interval of the exchanges while nothing changes, for managers that were not reachable.
 const INTERVAL: Duration = Duration::from_secs(30);
@@ -55,18 +53,19 @@ impl BackupHealth {
     /// Returns `None` before the first attempt.
     pub fn work(&self) -> Option<Work> {
         let health = self.without_future(self.health.borrow().clone());
-        (health != Health::default()).then(|| WorkKind::Backup.work("", health))
+        (health != Health::default()).then(|| as_work(health))
     }
 
     /// Saves each change and exchanges it with the other members. Runs until it is aborted.
-    pub async fn share(self, api: Arc<MemberApi>) {
+    pub async fn share(self, members: Members, topology: watch::Receiver<Arc<Topology>>, me: NodeId) {
         let mut changes = self.health.subscribe();
         let mut saved = changes.borrow().clone();
         loop {
             let health = changes.borrow_and_update().clone();
-            let others = api.other_members();
+            let others: Vec<_> =
+                topology.borrow().members.keys().copied().filter(|node| *node != me).collect();
             let exchanges =
-                others.into_iter().filter_map(|node| api.members.channel(node)).map(async |channel| {
+                others.into_iter().filter_map(|node| members.channel(node)).map(async |channel| {
                     let mut client = BackupHealthClient::new(channel);
                     if let Ok(Ok(theirs)) = timeout(ANSWER_WAIT, client.exchange(health.clone())).await {
                         self.merge(theirs.into_inner());
@@ -87,11 +86,9 @@ impl BackupHealth {
 
     pub fn merge(&self, other: Health) {
         self.health.send_if_modified(|health| {
-            let merged = Work::merged(
-                [health.clone(), other].map(|part| WorkKind::Backup.work("", self.without_future(part))),
-            )
-            .pop()
-            .and_then(|work| work.health);
+            let merged = Work::merged([health.clone(), other].map(|part| as_work(self.without_future(part))))
+                .pop()
+                .and_then(|work| work.health);
             merged.is_some_and(|merged| std::mem::replace(health, merged) != *health)
         });
     }
@@ -121,4 +118,8 @@ impl BackupHealth {
         let saved = saved.await.map_err(io::Error::other).flatten();
         saved.inspect_err(|error| warn!(%error, "Cannot save the time of the last backup")).is_ok()
     }
+}
+
+fn as_work(health: Health) -> Work {
+    Work { kind: super::WorkKind::Backup.name().to_owned(), health: Some(health), ..Work::default() }
 }

@@ -8,14 +8,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cluster::Members;
 use history::{Gap, Recorder, SourceChange, day_of};
-use placement::NodeId;
+use placement::{NodeId, Topology};
 use rpc::v1::record_client::RecordClient;
+use tokio::sync::watch;
 use tokio::time::timeout;
 use tonic::{Code, Status};
 use tracing::{debug, info, warn};
 
-use crate::groups::api_link::MemberApi;
 use crate::history::codec;
 
 /// Pause after a manager that may have a gap did not answer.
@@ -27,7 +28,9 @@ const BATCH: usize = 50_000;
 
 pub struct GapFiller {
     pub recorder: Recorder,
-    pub api: Arc<MemberApi>,
+    pub members: Members,
+    pub topology: watch::Receiver<Arc<Topology>>,
+    pub me: NodeId,
 }
 
 /// What another manager did about a gap.
@@ -57,7 +60,8 @@ impl GapFiller {
 
     /// Returns whether the gap was filled, divided or given up.
     async fn fill(&self, gap: Gap) -> bool {
-        let others = self.api.other_members();
+        let others: Vec<_> =
+            self.topology.borrow().members.keys().copied().filter(|node| *node != self.me).collect();
         let mut is_lost = true;
         for node in others {
             match self.fill_from(node, gap).await {
@@ -90,8 +94,7 @@ impl GapFiller {
 
     async fn fill_from(&self, node: NodeId, mut gap: Gap) -> Result<Answer, Status> {
         let silent = |_| Status::deadline_exceeded("no answer");
-        let channel =
-            self.api.members.channel(node).ok_or_else(|| Status::unavailable("no member any more"))?;
+        let channel = self.members.channel(node).ok_or_else(|| Status::unavailable("no member any more"))?;
         let mut client = RecordClient::new(channel);
         let mut pieces = timeout(RESPONSE_TIMEOUT, client.fill(codec::encode_gap(gap)))
             .await

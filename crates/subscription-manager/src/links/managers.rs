@@ -16,22 +16,25 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cluster::Members;
 use history::Recorder;
 use metrics::{counter, gauge};
 use parking_lot::Mutex;
-use placement::GroupId;
+use placement::{GroupId, Topology};
 use presence_agent::exchange::CallFailure;
 use router::{FromReplica, GroupRoutes, RouterBound, RouterEvent, RouterOutput, UnexpectedInput};
 use tls::LogLimit;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tracing::{debug, info, warn};
 
 pub use self::replica::GroupsService;
-use crate::groups::api_link::MemberApi;
 use crate::history::codec;
+use crate::links::dispatchers::Links;
 use crate::metrics::{FULL, REPLICA_REACHED, ROUTED, ROUTER_DROPPED};
-use crate::routing::demux::StreamHandle;
+use crate::routing::boards::Boards;
+use crate::routing::demux::{Demux, StreamHandle};
 use crate::wire::WireError;
 
 /// Encoded messages that wait for gRPC.
@@ -40,7 +43,11 @@ const QUEUE: usize = 16;
 const IDLE_TICK: Duration = Duration::from_secs(1);
 
 pub struct ManagerLinks {
-    pub api: Arc<MemberApi>,
+    pub demux: Demux,
+    pub topology: watch::Receiver<Arc<Topology>>,
+    pub members: Members,
+    pub dispatchers: Links,
+    pub boards: Boards,
     pub recorder: Option<Recorder>,
     /// Locked while outputs are performed, which keeps their order.
     pub undeleted: Mutex<Undeleted>,
@@ -54,19 +61,19 @@ type Undeleted = BTreeMap<u32, Vec<(Box<str>, u64)>>;
 impl ManagerLinks {
     /// Runs until `stop`.
     pub async fn run(self: Arc<Self>) {
-        let mut topology = self.api.topology.clone();
+        let mut topology = self.topology.clone();
         topology.mark_changed();
-        let mut routes = self.api.demux.routes();
+        let mut routes = self.demux.routes();
         routes.mark_changed();
         let mut tick = std::pin::pin!(runtime::tick(router::TICK));
         let mut gauges = BTreeMap::new();
         let mut is_idle = false;
         let has_lease =
-            |group| self.api.demux.group(group).is_some_and(|log| log.lease_until(u64::MAX).is_some());
+            |group| self.demux.group(group).is_some_and(|log| log.lease_until(u64::MAX).is_some());
         loop {
             tokio::select! {
-                () = self.stop.cancelled() => return self.api.demux.abandon_calls(),
-                () = self.api.demux.has_output() => self.perform(|_, _| {}),
+                () = self.stop.cancelled() => return self.demux.abandon_calls(),
+                () = self.demux.has_output() => self.perform(|_, _| {}),
                 () = &mut tick => {
                     self.perform(|router, now| {
                         router.handle_tick(now, has_lease);
@@ -91,28 +98,28 @@ impl ManagerLinks {
     /// Gives the router an input, and performs all its outputs.
     fn perform(self: &Arc<Self>, input: impl FnOnce(&mut router::Router, sip::Instant)) {
         let mut undeleted = self.undeleted.lock();
-        let outputs: Vec<_> = self.api.demux.with_router(|router, now| {
+        let outputs: Vec<_> = self.demux.with_router(|router, now| {
             input(router, now);
             std::iter::from_fn(|| router.poll_output()).collect()
         });
         for output in outputs {
             match output {
                 RouterOutput::Connect { stream, node, group } => {
-                    let caller = caller::run(self.clone(), self.api.demux.open_stream(stream), node, group);
+                    let caller = caller::run(self.clone(), self.demux.open_stream(stream), node, group);
                     runtime::spawn(runtime::movable(caller));
                 }
                 RouterOutput::Close(stream, reason) => {
                     debug!(stream = stream.0, %reason, "Closed a stream between managers");
-                    self.api.demux.close_stream(stream);
+                    self.demux.close_stream(stream);
                 }
-                RouterOutput::Respond { link, bytes } => self.api.dispatchers.respond(link, bytes),
-                RouterOutput::Answer(number, result) => self.api.demux.answer(number, result),
+                RouterOutput::Respond { link, bytes } => self.dispatchers.respond(link, bytes),
+                RouterOutput::Answer(number, result) => self.demux.answer(number, result),
                 RouterOutput::Changed(_, Some(keys)) => {
-                    keys.iter().for_each(|key| self.api.boards.handle_change(key))
+                    keys.iter().for_each(|key| self.boards.handle_change(key))
                 }
                 RouterOutput::Changed(group, None) => {
-                    let slots = self.api.demux.slots();
-                    self.api.boards.handle_changes_in(|slot| slots.group_of(slot) == group);
+                    let slots = self.demux.slots();
+                    self.boards.handle_changes_in(|slot| slots.group_of(slot) == group);
                 }
                 RouterOutput::History(part) => {
                     let Some(recorder) = &self.recorder else { continue };

@@ -19,16 +19,18 @@ use tokio::sync::{oneshot, watch};
 use tracing::{error, warn};
 
 use super::log::Clock;
-use crate::groups::api_link::MemberApi;
 use crate::groups::office::{GroupJobs, Office};
 use crate::history::writer::HistoryWriter;
+use crate::links::billing::{self, AuthLink};
+use crate::links::dispatchers::Links;
+use crate::links::refusals;
 use crate::links::spans::Tracer;
-use crate::links::{billing, refusals};
 use crate::metrics::{
     ASKED_AGAIN, DIVERGED, FULL, Meters, PENDING, PROPOSALS_FULL, QUOTA_USED_UP, REFRESHED_BY_GRANT,
     REJECTED, UNREADABLE,
 };
-use crate::routing::demux::DriverHandle;
+use crate::routing::boards::Boards;
+use crate::routing::demux::{Demux, DriverHandle};
 
 pub struct ManagerShell {
     pub clock: Clock,
@@ -37,9 +39,13 @@ pub struct ManagerShell {
     pub own: Arc<DriverHandle>,
     /// What the agent has for the router, which gets it with one lock.
     pub routed: Vec<ToRouter>,
-    pub api: Arc<MemberApi>,
+    pub links: Links,
+    /// `None` if authorisation is disabled.
+    pub auth: Option<AuthLink>,
+    pub demux: Demux,
     /// The API requests without a reply yet.
     pub replies: BTreeMap<ApiTicket, oneshot::Sender<ApiReply>>,
+    pub boards: Boards,
     pub catalogues: watch::Sender<Option<CatalogueState>>,
     pub office: Arc<dyn Office>,
     pub jobs: Box<dyn GroupJobs>,
@@ -66,13 +72,13 @@ impl Shell for ManagerShell {
         source: String,
         priority: AuthorisationPriority,
     ) -> Option<Authorisation> {
-        let Some(auth) = &self.api.auth else { return Some(Authorisation::allowed()) };
+        let Some(auth) = &self.auth else { return Some(Authorisation::allowed()) };
         auth.ask(ticket, question, source, priority, self.own.inputs.clone());
         None
     }
 
     fn is_lost(&self, group: GroupId) -> bool {
-        self.api.demux.is_lost(group)
+        self.demux.is_lost(group)
     }
 
     fn perform(&mut self, agent: &mut Agent, output: AgentOutput) {
@@ -81,14 +87,14 @@ impl Shell for ManagerShell {
                 self.meters.responded(&bytes);
                 refusals::log(&bytes);
                 if router::is_routed(link) {
-                    self.api.demux.with_router(|router, _| router.respond(link, bytes));
+                    self.demux.with_router(|router, _| router.respond(link, bytes));
                 } else {
-                    self.api.dispatchers.respond(link, bytes);
+                    self.links.respond(link, bytes);
                 }
             }
             AgentOutput::Send { next_hop, bytes } => {
                 self.meters.notifies.increment(1);
-                self.api.dispatchers.send(next_hop, bytes);
+                self.links.send(next_hop, bytes);
             }
             AgentOutput::Reply { ticket, reply } => {
                 if let Some(waiting) = self.replies.remove(&ticket) {
@@ -97,16 +103,16 @@ impl Shell for ManagerShell {
                 }
             }
             AgentOutput::SlotsMoved(slots) => {
-                self.api.demux.with_router(|router, now| router.set_slots(&slots, now));
+                self.demux.with_router(|router, now| router.set_slots(&slots, now));
                 // The new group reports no changes before it has started.
-                self.api.boards.handle_changes_in(|slot| slots.group_of(slot) != self.group.id());
+                self.boards.handle_changes_in(|slot| slots.group_of(slot) != self.group.id());
             }
             AgentOutput::Catalogue(state) => {
                 self.office.set_catalogue(&state.tenancy);
                 self.catalogues.send_replace(Some(*state));
             }
-            AgentOutput::Invalidated(invalidated) => self.api.boards.handle_invalidated(&invalidated),
-            AgentOutput::Changed(key) => self.api.boards.handle_change(&key),
+            AgentOutput::Invalidated(invalidated) => self.boards.handle_invalidated(&invalidated),
+            AgentOutput::Changed(key) => self.boards.handle_change(&key),
             AgentOutput::Unreadable(key, kind) => unreadable(&key, kind),
             AgentOutput::Hidden { address, main } => {
                 warn!(%address, %main, "What is stored under an alias does not apply; set it again for the main address");
@@ -127,7 +133,7 @@ impl Shell for ManagerShell {
             AgentOutput::LoginRefused(refused) => billing::login_refused(&refused),
             AgentOutput::Diverged { index, slot, nodes: [one, other] } => {
                 counter!(DIVERGED).increment(1);
-                self.api.demux.note_diverged([one, other]);
+                self.demux.note_diverged([one, other]);
                 error!(group = %self.group.id(), index, slot, %one, %other, "Two replicas have different states. Report this as a bug");
             }
             AgentOutput::Stop(why) => error!(group = %self.group.id(), why, "Stopped serving a group"),
@@ -150,9 +156,7 @@ impl Shell for ManagerShell {
     }
 
     fn subscriptions_elsewhere(&self, scope: GroupId, account: u64) -> u32 {
-        self.api
-            .demux
-            .with_router(|router, _| router.subscriptions_elsewhere(self.group.id(), scope, account))
+        self.demux.with_router(|router, _| router.subscriptions_elsewhere(self.group.id(), scope, account))
     }
 }
 
@@ -161,7 +165,7 @@ impl ManagerShell {
         if self.routed.is_empty() {
             return;
         }
-        self.api.demux.with_router(|router, now| {
+        self.demux.with_router(|router, now| {
             for message in self.routed.drain(..) {
                 router.handle_agent(self.group.id(), message, now);
             }

@@ -34,7 +34,6 @@ impl Caller {
     async fn connect(&self, node: NodeId) -> Result<(), Status> {
         let channel = self
             .links
-            .api
             .members
             .channel(node)
             .ok_or_else(|| Status::unavailable("the manager has no address"))?;
@@ -52,7 +51,7 @@ impl Caller {
         let recorded = move || recorder.map_or(u64::MAX, |recorder| recorder.store().complete(group));
         let recorded =
             runtime::spawn_blocking(recorded).await.map_err(|error| Status::internal(error.to_string()))?;
-        Ok(FollowGroup { cluster: self.links.api.topology.borrow().cluster.0, group, recorded })
+        Ok(FollowGroup { cluster: self.links.topology.borrow().cluster.0, group, recorded })
     }
 
     async fn exchange(
@@ -79,8 +78,7 @@ impl Caller {
 
     fn poll(&self) -> Result<VecDeque<WireToReplica>, Status> {
         let mut encoded = VecDeque::new();
-        for message in
-            self.links.api.demux.with_router(|router, now| router.poll_to_replica(self.stream.id, now))
+        for message in self.links.demux.with_router(|router, now| router.poll_to_replica(self.stream.id, now))
         {
             match wire::encode_to_replica(message) {
                 Ok(message) => encoded.push_back(message),

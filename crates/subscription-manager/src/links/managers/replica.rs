@@ -68,7 +68,7 @@ impl GroupsService {
         // The driver must send its history to the stream before a call of the stream can flush that history.
         let (done, is_done) = oneshot::channel();
         let input = DriverInput::ShareHistory { stream: stream.id, recorded: begin.recorded, done };
-        links.api.demux.send(GroupId(begin.group), input).await;
+        links.demux.send(GroupId(begin.group), input).await;
         is_done.await.map_err(|_| refusal(StreamEnd::NotServed))?;
 
         let (outgoing, responses) = mpsc::channel(QUEUE);
@@ -105,7 +105,7 @@ impl Replica {
                     self.receive(stream, message)?;
                 }
                 () = stream.woken(), if self.unsent.is_empty() => {
-                    let messages = self.links.api.demux.with_router(|router, _| router.poll_from_replica(stream.id));
+                    let messages = self.links.demux.with_router(|router, _| router.poll_from_replica(stream.id));
                     messages.into_iter().try_for_each(|message| self.encode(message))?;
                 }
                 room = outgoing.reserve_many(self.unsent.len().min(QUEUE)), if !self.unsent.is_empty() => {
@@ -123,7 +123,7 @@ impl Replica {
             Ok(message) => message,
             Err(error) => return self.encode(fail_call(error)?),
         };
-        self.links.api.demux.with_router(|router, now| router.handle_to_replica(stream.id, message, now));
+        self.links.demux.with_router(|router, now| router.handle_to_replica(stream.id, message, now));
         Ok(())
     }
 
@@ -144,13 +144,13 @@ async fn accept(
     links: &ManagerLinks,
     begin: &FollowGroup,
 ) -> Result<(StreamHandle, Vec<FromReplica>), Status> {
-    if begin.cluster != links.api.topology.borrow().cluster.0 {
+    if begin.cluster != links.topology.borrow().cluster.0 {
         return Err(refusal(StreamEnd::NotServed));
     }
-    let stream = links.api.demux.accept_stream(GroupId(begin.group)).map_err(refusal)?;
+    let stream = links.demux.accept_stream(GroupId(begin.group)).map_err(refusal)?;
     let first_poll = async {
         stream.woken().await;
-        Ok(links.api.demux.with_router(|router, _| router.poll_from_replica(stream.id)))
+        Ok(links.demux.with_router(|router, _| router.poll_from_replica(stream.id)))
     };
     let messages = links.while_open(&stream, first_poll).await?;
     match messages.first() {
