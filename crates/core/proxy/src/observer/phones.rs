@@ -89,6 +89,8 @@ struct Binding {
     expires_at: Instant,
     /// The upstream keeps the binding, so the managers must learn it.
     is_upstream: bool,
+    /// The REGISTER has passed another proxy, so the flow is that of the proxy.
+    is_proxied: bool,
     /// Until when managers have the binding.
     reported_until: Instant,
     /// When to report again, unless a manager confirms the last report.
@@ -233,6 +235,7 @@ impl Phones {
             let needs_no_flow = asked.is_proxied || push_id(contact).is_some();
             let binding = Binding {
                 registered_at: now,
+                is_proxied: asked.is_proxied,
                 flow_state: if needs_no_flow { FlowState::Unneeded } else { FlowState::Alive },
                 dead_at: None,
                 outbound: vouch.and_then(|_| asked.outbound.clone()),
@@ -391,11 +394,13 @@ impl Phones {
         self.known.range(first..).map(|(key, _)| key).take_while(move |key| key.phone == phone)
     }
 
-    /// Returns the user of a phone with one account.
+    /// Returns the user of a phone with one account. The flow of a proxy has no such user: its other phones may have registered at another
+    /// dispatcher, and the end of their calls would be reported for the wrong user.
     fn only_user(&self, phone: Phone) -> Option<PresentityKey> {
-        let mut users = self.bindings(phone).map(|key| &key.user);
-        let first = users.next()?;
-        users.all(|user| user == first).then(|| first.clone())
+        let mut keys = self.bindings(phone);
+        let first = keys.next()?;
+        let is_only = !self.known[first].is_proxied && keys.all(|key| key.user == first.user);
+        is_only.then(|| first.user.clone())
     }
 
     /// Returns the user with this contact at the phone.

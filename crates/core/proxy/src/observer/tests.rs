@@ -475,6 +475,32 @@ fn after_a_restart_the_token_in_to_says_whose_call_has_ended() {
 }
 
 #[test]
+fn a_bye_for_a_phone_behind_a_proxy_does_not_count_for_the_only_user_who_has_registered_here() {
+    let mut lab = Lab::restarted();
+    let head = format!(
+        "From: <{ALICE}>;tag=r\nTo: <{ALICE}>\nCall-ID: reg\nCSeq: 1 REGISTER\nContact: <sip:a@192.0.2.30>;expires=60\n"
+    );
+    let vias = "Via: SIP/2.0/UDP 192.0.2.7:5062\nVia: SIP/2.0/UDP 192.0.2.30\n";
+    lab.observer.register(
+        OTHER,
+        &parse(&format!("REGISTER sip:lab.test SIP/2.0\n{vias}{head}\n")),
+        phone().remote,
+    );
+    lab.observer.registered(
+        OTHER,
+        &parse(&format!("SIP/2.0 200 OK\n{vias}{head}\n")),
+        &phone(),
+        true,
+        lab.now,
+    );
+    assert_eq!(lab.bindings().len(), 1);
+
+    lab.observer.request(OTHER, &bye(), &phone(), false, lab.now);
+
+    assert_eq!(lab.observer.poll_report().unwrap().user.as_str(), "777@lab.test");
+}
+
+#[test]
 fn after_a_restart_the_token_in_from_says_whose_bye_was_confirmed() {
     let mut lab = Lab::restarted();
     let confirmation = parse(
