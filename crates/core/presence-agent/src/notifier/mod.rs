@@ -551,6 +551,10 @@ impl Notifier {
     fn own(&mut self, cx: &mut Context<'_>, id: SubscriptionId, delivered: Position) {
         let owned = cx.shard.subscription(id).filter(|subscription| subscription.owner == cx.config.node);
         let Some(subscription) = owned else { return self.hand_over(cx, id) };
+        // The shard removes such a record without an effect, so the notifier would keep its delivery for ever.
+        if subscription.is_kept_waiting() {
+            return self.disown(id);
+        }
         let epoch = subscription.epoch;
         let is_list = subscription.dialog.is_list();
         if subscription.ended.is_some() {

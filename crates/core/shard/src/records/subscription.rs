@@ -139,7 +139,7 @@ impl Subscription {
     }
 
     /// Returns whether the record is kept only because its watcher waits; no NOTIFY is due.
-    pub(crate) fn is_kept_waiting(&self) -> bool {
+    pub fn is_kept_waiting(&self) -> bool {
         self.is_waiting() && self.asked_at == Position::default()
     }
 
