@@ -192,6 +192,8 @@ pub(crate) struct EntryId {
     pub list: SubscriptionId,
     pub generation: u64,
     pub place: u16,
+    /// An earlier decision holds, so no lamp waits for the answer.
+    pub is_decided: bool,
 }
 
 impl Pending {
@@ -318,9 +320,8 @@ impl AuthorisationPurpose {
     pub fn priority(&self) -> AuthorisationPriority {
         use AuthorisationPurpose::{Address, Forwards, ListEntry, PbxName, Recheck};
         match self {
-            Address(_) | Forwards | ListEntry(_) | PbxName(_) | Recheck { .. } => {
-                AuthorisationPriority::Background
-            }
+            Address(_) | Forwards | PbxName(_) | Recheck { .. } => AuthorisationPriority::Background,
+            ListEntry(entry) if entry.is_decided => AuthorisationPriority::Background,
             _ => AuthorisationPriority::Request,
         }
     }

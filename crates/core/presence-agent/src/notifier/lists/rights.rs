@@ -101,7 +101,7 @@ impl Lists {
     }
 
     pub fn handle_authorisation(&mut self, cx: &mut Context<'_>, entry: EntryId, answer: &Authorisation) {
-        let EntryId { list: id, generation, place } = entry;
+        let EntryId { list: id, generation, place, .. } = entry;
         self.turns.open -= 1;
         if let Some(list) = self.lists.get_mut(&id).filter(|list| list.generation == generation) {
             list.rights.open -= 1;
@@ -183,7 +183,8 @@ impl Lists {
         self.turns.update(id, list);
         let Some(place) = place else { return };
         let dialog = &list.subscription.dialog;
-        let key = &list.watches[usize::from(place)].entry.key;
+        let watch = &list.watches[usize::from(place)];
+        let key = &watch.entry.key;
         if !cx.gate.may_reach(dialog.watcher(), key.domain())
             || !cx.env.serves(key.domain()) && cx.config.peer_of(key.domain()).is_none()
         {
@@ -198,10 +199,9 @@ impl Lists {
             key.as_str(),
             key.domain(),
         );
-        cx.outbox.authorise(
-            AuthorisationPurpose::ListEntry(EntryId { list: id, generation: list.generation, place }),
-            question,
-        );
+        let entry =
+            EntryId { list: id, generation: list.generation, place, is_decided: watch.decision.is_some() };
+        cx.outbox.authorise(AuthorisationPurpose::ListEntry(entry), question);
         list.rights.open += 1;
         self.turns.open += 1;
     }
