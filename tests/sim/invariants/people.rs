@@ -69,7 +69,7 @@ impl World {
                 format!("{marker} is stored in {register:?} over {before:?}"),
             );
         }
-        self.took_effect(marker);
+        self.took_effect(marker, Register::Person(number));
     }
 
     fn check_status(&mut self, number: usize, stored: Option<&Person>) {

@@ -248,7 +248,7 @@ impl World {
             let is_removal =
                 |(_, write): &(Marker, &Write)| write.is_removal() && write.answer != Some(Answer::NotStored);
             match marker.or_else(|| Some(self.invariants.writes.of(register).rfind(is_removal)?.0)) {
-                Some(marker) => self.took_effect(marker),
+                Some(marker) => self.took_effect(marker, register),
                 None => self.violated(
                     Rule::AcknowledgedIsStored,
                     format!("{register:?} was emptied without a removal"),
@@ -257,7 +257,8 @@ impl World {
         }
     }
 
-    pub(super) fn took_effect(&mut self, marker: Marker) {
+    /// `stored_in` differs from the register of the write if a split has moved the rules of the domain since the write was sent.
+    pub(super) fn took_effect(&mut self, marker: Marker, stored_in: Register) {
         self.trace(|| format!("{marker} takes effect"));
         let writes = &mut self.invariants.writes;
         writes.all[marker.0].effects.push(self.now);
@@ -281,8 +282,8 @@ impl World {
         let later = later.map(|(later, _)| later).filter(|_| answer == Some(Answer::Unknown));
         writes
             .registers
-            .get_mut(&register)
-            .expect("a write adds its register")
+            .get_mut(&stored_in)
+            .expect("only known registers are observed")
             .history
             .push(self.now, Some(marker));
 
