@@ -3,7 +3,7 @@
 
 use std::borrow::Borrow;
 use std::collections::{BTreeMap, VecDeque};
-use std::ops::RangeBounds;
+use std::ops::{Bound, RangeBounds};
 use std::time::Duration;
 
 /// A map that keeps the entries that were written or used last.
@@ -160,7 +160,7 @@ impl DomainShares {
     pub fn try_take(&mut self, domain: &str, limit: usize) -> bool {
         let free = limit.saturating_sub(self.taken);
         match self.by_domain.get_mut(domain) {
-            Some(places) if *places < free.saturating_mul(3) => *places += 1,
+            Some(places) if is_below_share(*places, free) => *places += 1,
             None if free > 0 => {
                 self.by_domain.insert(domain.to_owned(), 1);
             }
@@ -183,6 +183,56 @@ impl DomainShares {
     pub fn taken(&self) -> usize {
         self.taken
     }
+}
+
+/// Chooses the domain whose work begins next, while only a limited amount of work may be open.
+///
+/// The domains take turns, and each has its share of the open turns as in [`DomainShares`]. The rotation alone is not enough: billing
+/// makes the work of a burst wait for seconds, and that work would hold all turns meanwhile.
+///
+/// A single domain gets `MAX_OF_DOMAIN` turns, and all domains together a third more. A domain is the hash of its name.
+#[derive(Debug, Default)]
+pub struct DomainTurns<const MAX_OF_DOMAIN: usize> {
+    open_by_domain: BTreeMap<u64, usize>,
+    open: usize,
+    last_domain: u64,
+}
+
+impl<const MAX_OF_DOMAIN: usize> DomainTurns<MAX_OF_DOMAIN> {
+    /// Returns the next of the `waiting` domains that may begin a turn. Call [`Self::begin`] if its work stays open.
+    pub fn next<Queue>(&mut self, waiting: &BTreeMap<u64, Queue>) -> Option<u64> {
+        let free = (MAX_OF_DOMAIN * 4 / 3).saturating_sub(self.open);
+        // Without this return, each call would read all waiting domains.
+        if free == 0 {
+            return None;
+        }
+        let later = waiting.range((Bound::Excluded(self.last_domain), Bound::Unbounded));
+        let mut domains = later.chain(waiting.range(..=self.last_domain)).map(|(domain, _)| *domain);
+        self.last_domain = domains.find(|domain| is_below_share(self.open_of(*domain), free))?;
+        Some(self.last_domain)
+    }
+
+    pub fn begin(&mut self, domain: u64) {
+        *self.open_by_domain.entry(domain).or_default() += 1;
+        self.open += 1;
+    }
+
+    pub fn end(&mut self, domain: u64) {
+        let Some(open) = self.open_by_domain.get_mut(&domain) else { return };
+        *open -= 1;
+        self.open -= 1;
+        if *open == 0 {
+            self.open_by_domain.remove(&domain);
+        }
+    }
+
+    fn open_of(&self, domain: u64) -> usize {
+        self.open_by_domain.get(&domain).copied().unwrap_or_default()
+    }
+}
+
+fn is_below_share(places: usize, free: usize) -> bool {
+    places < free.saturating_mul(3)
 }
 
 /// Shrinks a large queue that is mostly empty. A ring buffer cycles through its whole capacity, so the memory of one burst would stay in
@@ -219,6 +269,26 @@ mod tests {
         (0..75).for_each(|_| shares.release("a"));
         assert!(shares.try_take("b", 100));
         assert_eq!(shares.taken(), 25);
+    }
+
+    #[test]
+    fn domains_take_turns_and_a_domain_whose_turns_never_end_stops_no_other() {
+        let mut turns = DomainTurns::<6>::default();
+        let mut begin_all = |waiting: &[u64]| {
+            let waiting = BTreeMap::from_iter(waiting.iter().map(|domain| (*domain, ())));
+            let mut begun = Vec::new();
+            while let Some(domain) = turns.next(&waiting) {
+                turns.begin(domain);
+                begun.push(domain);
+            }
+            begun
+        };
+
+        assert_eq!(begin_all(&[2]), [2; 6]);
+        assert_eq!(begin_all(&[1, 2, 3]), [3, 1]);
+
+        turns.end(3);
+        assert_eq!(turns.next(&BTreeMap::from([(2, ()), (4, ())])), Some(4));
     }
 
     #[test]
