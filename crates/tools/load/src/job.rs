@@ -9,7 +9,7 @@ pub struct PhoneId(pub usize);
 pub struct SubscriptionId(pub usize);
 
 /// One request, or one step of a call, together with the NOTIFYs that it must cause.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Job {
     Register(PhoneId),
     Unregister(PhoneId),
@@ -27,7 +27,7 @@ pub enum Job {
 }
 
 /// The direction of a call, seen from the phone. The other party is the PBX.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Direction {
     Outgoing,
     Incoming,

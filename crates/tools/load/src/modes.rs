@@ -34,7 +34,7 @@ pub enum Mode {
 const MAX_OWN_SOCKETS: usize = 16_000;
 
 impl Mode {
-    /// Returns the report, or `None` if the mode has only written files.
+    /// Returns the report, or `None` if the mode has written files or its own output.
     pub fn run(&self, options: &Options) -> anyhow::Result<Option<Report>> {
         match self {
             Mode::Office(office) => office.run(options),

@@ -24,6 +24,9 @@ pub struct Options {
     /// The sockets that the phones share [default: 1; in `calls`, `fleet`, `office` and `power` one for each phone, up to 16000]
     #[arg(long, global = true, value_name = "N", value_parser = count)]
     pub sockets: Option<usize>,
+    /// In `fleet` and `office` each tenant sends from a loopback address of its own, so the server's limits for each address can stay on; UDP only
+    #[arg(long, global = true, conflicts_with_all = ["tcp", "allow_remote"])]
+    pub tenant_addresses: bool,
     /// The domain of the users; in `fleet` and `office` each tenant has a subdomain of it
     #[arg(long, global = true, value_name = "NAME", default_value = "vedette.test", value_parser = name)]
     pub domain: String,

@@ -10,7 +10,8 @@ mod subscription;
 mod tests;
 
 use std::collections::hash_map::Entry;
-use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -18,7 +19,7 @@ use client::Client;
 pub use client::{Login, Nonces, Password};
 use dialog::Dialog;
 pub use dialog::{Flow, User};
-use displays::{Displays, State};
+use displays::{DisplayId, Displays, State};
 use phone::Phone;
 use sip::{Message, Method, ResponseWriter};
 pub use subscription::Package;
@@ -37,6 +38,11 @@ use crate::tally::{Refusal, Tally};
 /// Every job ends: its request is refused, times out after 32 s, or is accepted, and then its NOTIFYs have [`Settings::notify_timeout`].
 pub struct Phones {
     pub tally: Tally,
+    /// The domains whose jobs and lamps count in [`Self::apart_tally`], so that one tenant's event does not hide its effect on the others.
+    pub apart: HashSet<Arc<str>>,
+    pub apart_tally: Tally,
+    /// Whether a key is dark from each new SUBSCRIBE until its first state, and after the end of its subscription.
+    pub has_dark_keys: bool,
     settings: Settings,
     note_prefix: String,
     client: Client,
@@ -46,7 +52,11 @@ pub struct Phones {
     running: HashMap<Subject, Running>,
     /// The accepted jobs that wait for NOTIFYs, by their deadline.
     deadlines: BTreeSet<(Instant, Job)>,
+    /// When to repeat the 200 of a call, and the pause before that time.
+    answers: BTreeSet<(Instant, PhoneId, Duration)>,
     finished: VecDeque<(Job, Outcome)>,
+    /// With dark keys, the subscriptions that the server has ended or lost.
+    ended: VecDeque<SubscriptionId>,
 }
 
 #[derive(Clone, Debug)]
@@ -71,10 +81,17 @@ struct Running {
     queue: VecDeque<(Job, Instant)>,
 }
 
+/// The first and the longest pause between two copies of a 200 (RFC 3261 section 13.3.1.4).
+const T1: Duration = Duration::from_millis(500);
+const T2: Duration = Duration::from_secs(4);
+
 impl Phones {
     pub fn new(settings: Settings, now: Instant) -> Phones {
         Phones {
             tally: Tally::default(),
+            apart: HashSet::new(),
+            apart_tally: Tally::default(),
+            has_dark_keys: false,
             note_prefix: documents::note_prefix(settings.run),
             client: Client::new(settings.login.clone(), settings.run, now),
             settings,
@@ -83,7 +100,9 @@ impl Phones {
             displays: Displays::default(),
             running: HashMap::new(),
             deadlines: BTreeSet::new(),
+            answers: BTreeSet::new(),
             finished: VecDeque::new(),
+            ended: VecDeque::new(),
         }
     }
 
@@ -144,18 +163,30 @@ impl Phones {
 
     pub fn handle_timeout(&mut self, now: Instant) {
         for job in self.client.handle_timeout(&mut self.tally, now) {
-            self.tally.of(job).timed_out += 1;
+            self.tally_of(job.subject()).of(job).timed_out += 1;
             self.finish(job.subject(), Outcome::Failed, now);
         }
         while let Some(&(_, job)) = self.deadlines.first().filter(|(at, _)| *at <= now) {
-            self.tally.missed_notifies += self.awaited(job.subject()) as u64;
+            let awaited = self.awaited(job.subject());
+            self.tally_of(job.subject()).missed_notifies += awaited as u64;
             self.finish(job.subject(), Outcome::NotifyMissed, now);
+        }
+        while let Some(&(_, phone, pause)) = self.answers.first().filter(|(at, ..)| *at <= now) {
+            self.answers.pop_first();
+            if self.running.contains_key(&Subject::Call(phone))
+                && let Some((flow, response)) = self.phones[phone.0].repeat_answer()
+            {
+                self.client.send(flow, response);
+                let pause = T2.min(2 * pause);
+                self.answers.insert((now + pause, phone, pause));
+            }
         }
     }
 
     pub fn poll_timeout(&self) -> Option<Instant> {
         let deadline = self.deadlines.first().map(|(at, _)| *at);
-        [deadline, self.client.poll_timeout()].into_iter().flatten().min()
+        let answer = self.answers.first().map(|(at, ..)| *at);
+        [deadline, answer, self.client.poll_timeout()].into_iter().flatten().min()
     }
 
     pub fn poll_transmit(&mut self) -> Option<(Flow, Bytes)> {
@@ -164,6 +195,10 @@ impl Phones {
 
     pub fn poll_finished(&mut self) -> Option<(Job, Outcome)> {
         self.finished.pop_front()
+    }
+
+    pub fn poll_ended(&mut self) -> Option<SubscriptionId> {
+        self.ended.pop_front()
     }
 
     pub fn is_idle(&self) -> bool {
@@ -177,6 +212,38 @@ impl Phones {
     /// Returns whether the REGISTER of a phone has reached the generator's PBX.
     pub fn is_bound(&self, phone: PhoneId) -> bool {
         self.phones[phone.0].is_bound()
+    }
+
+    pub fn is_published(&self, phone: PhoneId) -> bool {
+        self.phones[phone.0].is_published()
+    }
+
+    pub fn forget_publication(&mut self, phone: PhoneId) {
+        self.phones[phone.0].forget_publication();
+    }
+
+    /// Returns the sender of a subject's requests.
+    pub fn user(&self, subject: Subject) -> &User {
+        match subject {
+            Subject::Subscription(id) => &self.subscriptions[id.0].dialog.user,
+            Subject::Registration(id) | Subject::Publication(id) | Subject::Call(id) => {
+                self.phones[id.0].user()
+            }
+        }
+    }
+
+    /// Returns how many lamps for the calls of a phone are dark.
+    pub fn dark_lamps(&self, phone: PhoneId) -> usize {
+        self.displays.dark(Subject::Call(phone))
+    }
+
+    /// Describes each lamp that differs from the last accepted state of its call.
+    pub fn outdated_lamps(&self) -> impl Iterator<Item = String> {
+        self.phones.iter().enumerate().flat_map(|(index, phone)| {
+            let states = self.displays.outdated_states(Subject::Call(PhoneId(index)));
+            states
+                .map(|(shown, expected)| format!("{} is {expected:?}, and a lamp is {shown:?}", phone.user()))
+        })
     }
 
     /// Returns how many lamps and statuses at watchers differ from the last accepted state.
@@ -219,7 +286,10 @@ impl Phones {
         let request = match job {
             Job::Register(phone) => Some(self.phones[phone.0].register(expires)),
             Job::Unregister(phone) => Some(self.phones[phone.0].register(0)),
-            Job::Subscribe(id) => Some(self.subscriptions[id.0].begin(expires)),
+            Job::Subscribe(id) => {
+                self.darken(id, now);
+                Some(self.subscriptions[id.0].begin(expires))
+            }
             Job::Refresh(id) => Some(self.subscriptions[id.0].subscribe(expires)),
             Job::Unsubscribe(id) => Some(self.subscriptions[id.0].subscribe(0)),
             Job::Publish(phone) => {
@@ -238,6 +308,7 @@ impl Phones {
                 self.displays.expect(subject, State::InCall, due);
                 if let Some((flow, response)) = self.phones[phone.0].answer() {
                     self.client.send(flow, response);
+                    self.answers.insert((now + T1, phone, T1));
                 }
                 None
             }
@@ -263,9 +334,15 @@ impl Phones {
         }
         let Some(job) = self.client.handle_response(response, &mut self.tally, now) else { return };
         match job.subject() {
-            Subject::Subscription(id) => self.subscriptions[id.0].handle_response(response),
+            Subject::Subscription(id) => {
+                self.subscriptions[id.0].handle_response(response);
+                if response.status() == Some(481) {
+                    self.handle_end(id, now);
+                }
+            }
             Subject::Registration(id) | Subject::Publication(id) => {
-                self.tally.lost_publications += u64::from(self.phones[id.0].has_lost_publication(response));
+                let is_lost = self.phones[id.0].has_lost_publication(response);
+                self.tally_of(job.subject()).lost_publications += u64::from(is_lost);
                 self.phones[id.0].handle_response(response)
             }
             Subject::Call(_) => {}
@@ -273,7 +350,7 @@ impl Phones {
         if is_accepted {
             self.accept(job, now);
         } else {
-            self.tally.refuse(job, Refusal::of(response));
+            self.tally_of(job.subject()).refuse(job, Refusal::of(response));
             self.finish(job.subject(), Outcome::Failed, now);
         }
     }
@@ -289,11 +366,13 @@ impl Phones {
                 return response;
             }
             Notification::Unsubscribed => {}
-            Notification::Terminated => self.tally.terminated_subscriptions += 1,
+            Notification::Terminated => {
+                self.tally_of(Subject::Subscription(id)).terminated_subscriptions += 1;
+                self.handle_end(id, now);
+            }
             Notification::States(states) => {
                 for (display, state) in states {
-                    self.displays.show(display, state, &mut self.tally, now);
-                    self.finish_if_complete(display.subject, now);
+                    self.show(display, state, now);
                 }
             }
         }
@@ -305,6 +384,35 @@ impl Phones {
         response
     }
 
+    fn handle_end(&mut self, id: SubscriptionId, now: Instant) {
+        if self.has_dark_keys {
+            self.darken(id, now);
+            self.ended.push_back(id);
+        }
+    }
+
+    fn darken(&mut self, id: SubscriptionId, now: Instant) {
+        if self.has_dark_keys {
+            for display in self.subscriptions[id.0].displays() {
+                self.show(display, State::Dark, now);
+            }
+        }
+    }
+
+    fn show(&mut self, display: DisplayId, state: State, now: Instant) {
+        let tally = if self.is_apart(display.subject) { &mut self.apart_tally } else { &mut self.tally };
+        self.displays.show(display, state, tally, now);
+        self.finish_if_complete(display.subject, now);
+    }
+
+    fn tally_of(&mut self, subject: Subject) -> &mut Tally {
+        if self.is_apart(subject) { &mut self.apart_tally } else { &mut self.tally }
+    }
+
+    fn is_apart(&self, subject: Subject) -> bool {
+        !self.apart.is_empty() && self.apart.contains(&self.user(subject).domain)
+    }
+
     fn phone_of(&mut self, message: &Message) -> Option<&mut Phone> {
         self.phones.get_mut(Dialog::index_of(message)?)
     }
@@ -313,7 +421,8 @@ impl Phones {
         let running = self.running.get_mut(&job.subject()).expect("a job runs until its response");
         let deadline = *running.deadline.insert(now + self.settings.notify_timeout);
         self.deadlines.insert((deadline, job));
-        self.tally.of(job).to_response.record(now - running.due);
+        let latency = now - running.due;
+        self.tally_of(job.subject()).of(job).to_response.record(latency);
         self.finish_if_complete(job.subject(), now);
     }
 
@@ -343,7 +452,10 @@ impl Phones {
             Outcome::Complete | Outcome::NotifyMissed => self.displays.settle(subject),
         }
         if outcome == Outcome::Complete {
-            self.tally.of(job).to_completion.record(now - due);
+            self.tally_of(subject).of(job).to_completion.record(now - due);
+        } else if self.tally_of(subject).first_incomplete.is_none() {
+            let text = format!("{} of {}: {outcome:?}", job.name(), self.user(subject));
+            self.tally_of(subject).first_incomplete = Some(text);
         }
         self.finished.push_back((job, outcome));
         for (job, due) in queue {

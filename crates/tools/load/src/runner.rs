@@ -1,6 +1,6 @@
 //! Runs schedules: connects the phones to the sockets and the clock, reports progress, and stops early if the target does not serve.
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
@@ -50,6 +50,7 @@ const MAX_SETTLING: u32 = 30;
 const PROGRESS_EVERY: Duration = Duration::from_secs(5);
 /// The longest time between two checks of the schedule's end and of silence.
 const MAX_WAIT: Duration = Duration::from_millis(50);
+const FIRST_TENANT_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 1, 0, 1);
 
 impl<'a> Runner<'a> {
     /// Opens the phones' sockets: `sockets` of them, unless the options name a number. Waits until the targets serve.
@@ -57,7 +58,7 @@ impl<'a> Runner<'a> {
         let targets = options.targets()?;
         let processes = Processes::new(options.processes())?;
         let count = options.sockets.unwrap_or(sockets).max(targets.len());
-        let mut sockets = Sockets::open(&targets, options.transport(), count)?;
+        let mut sockets = Sockets::open(&targets, options.transport(), count, options.tenant_addresses)?;
         for target in 0..targets.len() {
             let flow = sockets.flow(target);
             targets::wait_until_serving(&mut sockets, flow)?;
@@ -105,6 +106,15 @@ impl<'a> Runner<'a> {
         User { name: name.into(), domain: domain.into(), flow: self.sockets.flow(number) }
     }
 
+    /// Returns a user who sends from the loopback address of a tenant. The users of a tenant need consecutive numbers.
+    pub fn user_of_tenant(&self, name: String, domain: &str, number: usize, tenant: usize) -> User {
+        let mut user = self.user_at(name, domain, number);
+        user.flow.local.set_ip(Ipv4Addr::from_bits(FIRST_TENANT_ADDRESS.to_bits() + tenant as u32).into());
+        // Every second phone may use a list, so plain turns would send all lists to one of two targets.
+        user.flow.remote = self.targets[number / 2 % self.targets.len()];
+        user
+    }
+
     /// Runs jobs that a measurement needs. Fails at the first failed request: figures of a part of the population would mislead.
     pub fn prepare(&mut self, title: &str, jobs: impl IntoIterator<Item = Job>) -> anyhow::Result<()> {
         self.prepare_batch(title, Batch::new(jobs, self.outstanding))
@@ -119,6 +129,25 @@ impl<'a> Runner<'a> {
         }
         self.unmeasured.add_losses("setup.", &tally);
         Ok(())
+    }
+
+    /// Runs jobs, and repeats those that fail. Returns the tally of all attempts.
+    pub fn persist(&mut self, title: &str, jobs: impl IntoIterator<Item = Job>) -> anyhow::Result<Tally> {
+        self.run(title, &mut Batch::new(jobs, MAX_OUTSTANDING).with_retries(), Tolerance::Lenient)
+    }
+
+    /// Runs each job once, and returns the tally.
+    pub fn attempt(&mut self, title: &str, jobs: impl IntoIterator<Item = Job>) -> anyhow::Result<Tally> {
+        self.run(title, &mut Batch::new(jobs, MAX_OUTSTANDING), Tolerance::Lenient)
+    }
+
+    /// Runs a schedule until `until`, or until one of its jobs is due or a message has arrived. No failure of the server ends the run.
+    pub fn step(&mut self, schedule: &mut dyn Schedule, until: Instant) -> anyhow::Result<()> {
+        if self.sockets.take_interrupt() {
+            bail!("interrupted");
+        }
+        self.start_jobs(schedule, Instant::now())?;
+        self.receive(self.time_to_wait(schedule).min(until - Instant::now())).map(drop)
     }
 
     /// Waits for a pause in the NOTIFYs. The first state of a list may take several, which no job waits for.
@@ -228,19 +257,8 @@ impl<'a> Runner<'a> {
                 return self.stop_early();
             }
             let now = Instant::now();
-            self.phones.handle_timeout(now);
-            while let Some((job, outcome)) = self.phones.poll_finished() {
-                schedule.handle_finished(job, outcome, now);
-            }
-            while let Some((job, due)) = schedule.poll_job(now) {
-                self.phones.start(job, due, now);
-                // The answer to a call is a response, so no response follows it.
-                if !matches!(job, Job::Answer(_)) {
-                    silent_since.get_or_insert(now);
-                }
-            }
-            while let Some((flow, message)) = self.phones.poll_transmit() {
-                self.sockets.send(flow, &message)?;
+            if self.start_jobs(schedule, now)? {
+                silent_since.get_or_insert(now);
             }
             let is_over = schedule.is_over(now) && self.phones.is_idle();
             let silence = silent_since.map_or(Duration::ZERO, |since| now - since);
@@ -253,11 +271,33 @@ impl<'a> Runner<'a> {
                 next_progress = now + PROGRESS_EVERY;
                 self.print_progress(title, schedule.progress(now));
             }
-            let wake = [self.phones.poll_timeout(), schedule.poll_timeout()].into_iter().flatten().min();
-            if self.receive(wake.map_or(MAX_WAIT, |wake| (wake - Instant::now()).min(MAX_WAIT)))? {
+            if self.receive(self.time_to_wait(schedule))? {
                 silent_since = None;
             }
         }
+    }
+
+    /// Starts the jobs that are due, and sends all queued messages. Returns whether a new job waits for a response.
+    fn start_jobs(&mut self, schedule: &mut dyn Schedule, now: Instant) -> anyhow::Result<bool> {
+        let mut awaits_response = false;
+        self.phones.handle_timeout(now);
+        while let Some((job, outcome)) = self.phones.poll_finished() {
+            schedule.handle_finished(job, outcome, now);
+        }
+        while let Some((job, due)) = schedule.poll_job(now) {
+            self.phones.start(job, due, now);
+            // The answer to a call is a response, so no response follows it.
+            awaits_response |= !matches!(job, Job::Answer(_));
+        }
+        while let Some((flow, message)) = self.phones.poll_transmit() {
+            self.sockets.send(flow, &message)?;
+        }
+        Ok(awaits_response)
+    }
+
+    fn time_to_wait(&self, schedule: &dyn Schedule) -> Duration {
+        let wake = [self.phones.poll_timeout(), schedule.poll_timeout()].into_iter().flatten().min();
+        wake.map_or(MAX_WAIT, |wake| (wake - Instant::now()).min(MAX_WAIT))
     }
 
     /// Passes the received messages to the phones. Returns whether a response was among them.

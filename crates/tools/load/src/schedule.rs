@@ -26,6 +26,8 @@ pub struct Batch {
     jobs: VecDeque<Job>,
     total: usize,
     free_slots: usize,
+    /// How many more failed jobs are repeated.
+    retries: usize,
 }
 
 /// The same jobs in turns, for a fixed time. A job takes its next turn only after it has finished; a call, after its last step.
@@ -61,18 +63,29 @@ const GRACE: Duration = Duration::from_secs(1);
 impl Batch {
     pub fn new(jobs: impl IntoIterator<Item = Job>, outstanding: usize) -> Batch {
         let jobs = VecDeque::from_iter(jobs);
-        Batch { total: jobs.len(), jobs, free_slots: outstanding }
+        Batch { total: jobs.len(), jobs, free_slots: outstanding, retries: 0 }
+    }
+
+    /// Repeats failed jobs at the end. After as many repetitions as there are jobs, the server is taken to refuse them for good.
+    pub fn with_retries(self) -> Batch {
+        Batch { retries: self.total, ..self }
     }
 }
 
 impl Schedule for Batch {
     fn poll_job(&mut self, now: Instant) -> Option<(Job, Instant)> {
-        self.free_slots = self.free_slots.checked_sub(1)?;
-        self.jobs.pop_front().map(|job| (job, now))
+        let free_slots = self.free_slots.checked_sub(1)?;
+        let job = self.jobs.pop_front()?;
+        self.free_slots = free_slots;
+        Some((job, now))
     }
 
-    fn handle_finished(&mut self, _: Job, _: Outcome, _: Instant) {
+    fn handle_finished(&mut self, job: Job, outcome: Outcome, _: Instant) {
         self.free_slots += 1;
+        if outcome == Outcome::Failed && self.retries > 0 {
+            self.retries -= 1;
+            self.jobs.push_back(job);
+        }
     }
 
     fn poll_timeout(&self) -> Option<Instant> {

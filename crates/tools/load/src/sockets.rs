@@ -1,16 +1,21 @@
 //! The sockets of all phones and of the PBX, served by one thread with epoll.
 
-use std::io::{self, ErrorKind, Read, Write};
+use std::io::{self, ErrorKind, IoSlice, IoSliceMut, Read, Write};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, UdpSocket};
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, AsRawFd};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
 use bytes::{Buf, Bytes, BytesMut};
 use nix::errno::Errno;
+use nix::libc::{in_addr, in_pktinfo};
 use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollFlags, EpollTimeout};
 use nix::sys::signal::{SigSet, Signal};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
+use nix::sys::socket::{
+    ControlMessage, ControlMessageOwned, MsgFlags, SockaddrIn, SockaddrStorage, recvmsg, sendmsg, setsockopt,
+    sockopt,
+};
 use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFlags};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use sip::{Frame, Message, MessageLimits, NotSip, StreamFramer, Transport};
@@ -34,7 +39,11 @@ pub struct Sockets {
 }
 
 enum Socket {
-    Udp { socket: UdpSocket, local: SocketAddr },
+    /// With an unspecified IP address in `local`, the socket has its port at every loopback address.
+    Udp {
+        socket: UdpSocket,
+        local: SocketAddr,
+    },
     Tcp(Box<Connection>),
 }
 
@@ -57,7 +66,18 @@ const SIGNALS: u64 = u64::MAX - 1;
 
 impl Sockets {
     /// Opens `count` sockets for phones, which use the targets in turns.
-    pub fn open(targets: &[SocketAddr], transport: Transport, count: usize) -> anyhow::Result<Sockets> {
+    ///
+    /// With `has_all_addresses` a flow may have any loopback address as its local one. So there can be far more flows than descriptors.
+    pub fn open(
+        targets: &[SocketAddr],
+        transport: Transport,
+        count: usize,
+        has_all_addresses: bool,
+    ) -> anyhow::Result<Sockets> {
+        ensure!(
+            !has_all_addresses || targets.iter().all(SocketAddr::is_ipv4),
+            "IPv6 has only one loopback address; use an IPv4 target, or leave out --tenant-addresses"
+        );
         reserve_descriptors(count)?;
         let epoll = Epoll::new(EpollCreateFlags::EPOLL_CLOEXEC)?;
         let timer = TimerFd::new(ClockId::CLOCK_MONOTONIC, TimerFlags::TFD_CLOEXEC)?;
@@ -78,6 +98,7 @@ impl Sockets {
         for (socket, &remote) in targets.iter().cycle().take(count).enumerate() {
             let local = match transport {
                 Transport::Tcp => sockets.connect(remote),
+                _ if has_all_addresses => sockets.bind_all_loopback(),
                 _ => source_for(remote).and_then(|source| sockets.bind(source)),
             };
             let local = local.with_context(|| {
@@ -99,12 +120,7 @@ impl Sockets {
 
     /// Opens a UDP socket, and returns its address.
     pub fn bind(&mut self, address: SocketAddr) -> io::Result<SocketAddr> {
-        let socket = UdpSocket::bind(address)?;
-        let local = socket.local_addr()?;
-        SockRef::from(&socket).set_recv_buffer_size(RECEIVE_BUFFER)?;
-        self.register(&socket)?;
-        self.sockets.push(Socket::Udp { socket, local });
-        Ok(local)
+        self.add_udp(UdpSocket::bind(address)?)
     }
 
     /// Returns the flow of the user with this number. Users share the sockets in turns.
@@ -122,7 +138,7 @@ impl Sockets {
     /// Sends a datagram, or queues a message on a connection until [`Self::flush`] or [`Self::receive`].
     pub fn send(&mut self, flow: Flow, message: &[u8]) -> anyhow::Result<()> {
         match &mut self.sockets[flow.socket] {
-            Socket::Udp { socket, .. } => match socket.send_to(message, flow.remote) {
+            Socket::Udp { socket, local } => match send_datagram(socket, *local, flow, message) {
                 // A full buffer loses the datagram as a network would, and its transaction retransmits.
                 Err(error) if error.kind() != ErrorKind::WouldBlock => {
                     return Err(error).with_context(|| format!("cannot send to {}", flow.remote));
@@ -173,12 +189,14 @@ impl Sockets {
                 Socket::Tcp(connection) => connection.read(&mut self.buffer, &mut take)?,
                 Socket::Udp { socket, local } => {
                     for _ in 0..MAX_BURST {
-                        let Ok((length, remote)) = socket.recv_from(&mut self.buffer) else { break };
+                        let Ok((length, local, remote)) = receive_datagram(socket, *local, &mut self.buffer)
+                        else {
+                            break;
+                        };
                         let datagram = &self.buffer[..length];
                         let is_keep_alive = datagram.iter().all(|byte| matches!(byte, 0 | b'\r' | b'\n'));
                         if !is_keep_alive {
-                            let flow =
-                                Flow { socket: index, transport: Transport::Udp, local: *local, remote };
+                            let flow = Flow { socket: index, transport: Transport::Udp, local, remote };
                             take(
                                 Message::parse(Bytes::copy_from_slice(datagram), &MessageLimits::default()),
                                 flow,
@@ -189,6 +207,25 @@ impl Sockets {
             }
         }
         Ok(())
+    }
+
+    /// Opens a UDP socket that has one port at all loopback addresses. Returns the first of them.
+    fn bind_all_loopback(&mut self) -> io::Result<SocketAddr> {
+        let socket = socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::DGRAM, None)?;
+        // Without the device, the port would be open to other machines too.
+        setsockopt(&socket, sockopt::BindToDevice, &"lo".into())?;
+        setsockopt(&socket, sockopt::Ipv4PacketInfo, &true)?;
+        socket.bind(&SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)).into())?;
+        let port = self.add_udp(socket.into())?.port();
+        Ok((Ipv4Addr::LOCALHOST, port).into())
+    }
+
+    fn add_udp(&mut self, socket: UdpSocket) -> io::Result<SocketAddr> {
+        let local = socket.local_addr()?;
+        SockRef::from(&socket).set_recv_buffer_size(RECEIVE_BUFFER)?;
+        self.register(&socket)?;
+        self.sockets.push(Socket::Udp { socket, local });
+        Ok(local)
     }
 
     fn connect(&mut self, remote: SocketAddr) -> io::Result<SocketAddr> {
@@ -269,6 +306,49 @@ impl Connection {
             self.flow.remote
         )
     }
+}
+
+/// Sends a datagram from the flow's local address. `bound` is the address of the socket.
+fn send_datagram(socket: &UdpSocket, bound: SocketAddr, flow: Flow, message: &[u8]) -> io::Result<usize> {
+    match flow.local {
+        SocketAddr::V4(source) if bound.ip().is_unspecified() => {
+            let ipi_spec_dst = in_addr { s_addr: source.ip().to_bits().to_be() };
+            let info = in_pktinfo { ipi_ifindex: 0, ipi_spec_dst, ipi_addr: in_addr { s_addr: 0 } };
+            let control = [ControlMessage::Ipv4PacketInfo(&info)];
+            let remote = SockaddrStorage::from(flow.remote);
+            Ok(sendmsg(
+                socket.as_raw_fd(),
+                &[IoSlice::new(message)],
+                &control,
+                MsgFlags::empty(),
+                Some(&remote),
+            )?)
+        }
+        _ => socket.send_to(message, flow.remote),
+    }
+}
+
+/// Returns the length, the destination and the source of the next datagram. `bound` is the address of the socket.
+fn receive_datagram(
+    socket: &UdpSocket,
+    bound: SocketAddr,
+    buffer: &mut [u8],
+) -> io::Result<(usize, SocketAddr, SocketAddr)> {
+    if !bound.ip().is_unspecified() {
+        let (length, remote) = socket.recv_from(buffer)?;
+        return Ok((length, bound, remote));
+    }
+    let mut slices = [IoSliceMut::new(buffer)];
+    let mut control = nix::cmsg_space!(in_pktinfo);
+    let received =
+        recvmsg::<SockaddrIn>(socket.as_raw_fd(), &mut slices, Some(&mut control), MsgFlags::empty())?;
+    let (Some(ControlMessageOwned::Ipv4PacketInfo(info)), Some(remote)) =
+        (received.cmsgs()?.next(), received.address)
+    else {
+        return Err(ErrorKind::InvalidData.into());
+    };
+    let destination = Ipv4Addr::from_bits(u32::from_be(info.ipi_addr.s_addr));
+    Ok((received.bytes, (destination, bound.port()).into(), (remote.ip(), remote.port()).into()))
 }
 
 fn interrupts() -> SigSet {

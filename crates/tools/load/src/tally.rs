@@ -28,6 +28,8 @@ pub struct Tally {
     pub retransmitted_requests: u64,
     pub retransmitted_notifies: u64,
     pub first_refusal: Option<Refusal>,
+    /// The first job that was not complete, with its user, to search the server's log for.
+    pub first_incomplete: Option<String>,
 }
 
 /// The jobs of one kind.
@@ -109,6 +111,11 @@ impl Latencies {
 
     pub fn count(&self) -> u64 {
         self.count
+    }
+
+    /// Returns each latency in microseconds, with its count.
+    pub fn buckets(&self) -> impl Iterator<Item = (u64, u64)> {
+        self.buckets.iter().map(|(micros, count)| (*micros, *count))
     }
 
     /// Returns the latency that this share (0 to 1) of all latencies does not exceed, rounded up.

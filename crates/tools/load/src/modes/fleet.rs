@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use anyhow::ensure;
 
-use super::MAX_OWN_SOCKETS;
 use super::office::staff::Staff;
 use super::power::Storm;
 use crate::job::{Job, PhoneId, SubscriptionId};
@@ -45,7 +44,7 @@ impl Fleet {
     pub fn run(&self, options: &Options) -> anyhow::Result<Report> {
         self.staff.check()?;
         ensure!(options.repeat == 1, "`fleet` needs a new server for each round; leave out --repeat");
-        let mut runner = Runner::new(options, self.staff.users.min(MAX_OWN_SOCKETS), Nonces::PerRequest)?;
+        let mut runner = Runner::new(options, self.staff.sockets(options), Nonces::PerRequest)?;
         let (phones, subscriptions) = self.staff.populate(&mut runner);
         let mut figures = Figures::default();
 
@@ -76,18 +75,15 @@ impl Fleet {
         publication: fn(PhoneId) -> Job,
         subscription: fn(SubscriptionId) -> Job,
     ) -> Vec<Job> {
-        let mut keys = subscriptions.iter().copied().map(subscription);
         let mut jobs = Vec::new();
-        for (number, &phone) in phones.iter().enumerate() {
+        for (&phone, keys) in phones.iter().zip(self.staff.keys(subscriptions)) {
             if self.register {
                 jobs.push(Job::Register(phone));
             }
             if self.publish {
                 jobs.push(publication(phone));
             }
-            let lamps = self.staff.colleagues(number).count();
-            let count = if self.staff.uses_list(number) { lamps.min(1) } else { lamps };
-            jobs.extend(keys.by_ref().take(count));
+            jobs.extend(keys.iter().copied().map(subscription));
         }
         jobs
     }

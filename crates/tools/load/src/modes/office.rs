@@ -2,6 +2,7 @@
 
 mod day;
 pub mod staff;
+mod steered;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -9,8 +10,9 @@ use std::time::Duration;
 use anyhow::Context;
 use day::{Day, Habits};
 use staff::Staff;
+use steered::Steering;
 
-use super::{MAX_OWN_SOCKETS, calls};
+use super::calls;
 use crate::job::{Direction, Job};
 use crate::measurement::Measurement;
 use crate::options::{self, Options};
@@ -46,6 +48,8 @@ pub struct Office {
     staff: Staff,
     #[command(flatten, next_help_heading = "What each of them does")]
     habits: Habits,
+    #[command(flatten, next_help_heading = "A day with events")]
+    steering: Steering,
 }
 
 /// The figures are scaled to this many users.
@@ -63,6 +67,9 @@ impl Office {
             password.context("the phones of an office use digests; add --password, such as 'secret-%u'")?;
         self.staff.check()?;
         self.habits.check(Duration::from_secs(options.expires.into()))?;
+        if self.steering.is_on {
+            return self.steering.run(self, options).map(|()| None);
+        }
         let Some(folder) = &self.write_setup else { return self.measure(options).map(Some) };
         let upstream = options.resolve(&self.upstream)?;
         self.staff.write_setup(folder, options, password, upstream)?;
@@ -74,13 +81,14 @@ impl Office {
     }
 
     fn measure(&self, options: &Options) -> anyhow::Result<Report> {
-        let mut runner = Runner::new(options, self.staff.users.min(MAX_OWN_SOCKETS), Nonces::PerRequest)?;
+        let mut runner = Runner::new(options, self.staff.sockets(options), Nonces::PerRequest)?;
         let (empty_processes, empty_folders) = (runner.usage(), self.folder_sizes()?);
         let (phones, subscriptions) = self.staff.populate(&mut runner);
-        let mut day = Day::new(self.habits, &phones, &subscriptions, rand::random());
+        let mut day = Day::new(self.habits, &phones, &self.staff.keys(&subscriptions), rand::random());
 
         calls::register(&mut runner, &self.upstream, &phones)?;
-        runner.prepare("first statuses", phones.iter().copied().map(Job::Publish))?;
+        let publishers = phones.iter().copied().filter(|phone| self.habits.publishes(*phone));
+        runner.prepare("first statuses", publishers.map(Job::Publish))?;
         runner.prepare("subscribe", subscriptions.iter().copied().map(Job::Subscribe))?;
         let rings = day.talking().iter().map(|phone| Job::Ring(*phone, Direction::Outgoing));
         let answers = day.talking().iter().copied().map(Job::Answer);
@@ -96,12 +104,12 @@ impl Office {
             report.rounds.push(figures(&measurement));
             measurements.push(measurement);
         }
-        if !options.pids.is_empty() && self.staff.users < FEW_USERS {
+        if !options.pids.is_empty() && self.staff.users() < FEW_USERS {
             progress!(
                 "the figures for 10,000 users are too high below {FEW_USERS} users; measure near the size that you plan"
             );
         }
-        report.summary.add("users", self.staff.users as f64);
+        report.summary.add("users", self.staff.users() as f64);
         report.summary.add("subscriptions", subscriptions.len() as f64);
         report.tables.extend(self.process_table(options, &empty_processes, &measurements));
         report.tables.extend(self.folder_table(&empty_folders, &folders, seconds(&measurements))?);
@@ -115,18 +123,20 @@ impl Office {
         let usages: Vec<_> =
             (0..empty.len()).map(|index| [empty[index], first[index].0, last[index].1]).collect();
         let names = options.processes().into_iter().map(|row| row.name);
-        let mut rows: Vec<_> =
-            names.zip(&usages).map(|(name, usage)| (name, cost(*usage, seconds, self.staff.users))).collect();
+        let mut rows: Vec<_> = names
+            .zip(&usages)
+            .map(|(name, usage)| (name, cost(*usage, seconds, self.staff.users())))
+            .collect();
         if rows.len() > 1 {
             let total = [0, 1, 2].map(|moment| Usage::total(usages.iter().map(|usage| usage[moment])));
-            rows.push(("all".to_owned(), cost(total, seconds, self.staff.users)));
+            rows.push(("all".to_owned(), cost(total, seconds, self.staff.users())));
         }
         (!rows.is_empty()).then_some(Table { title: "processes", rows })
     }
 
     /// Returns the size of each folder, and its growth in the preparation and in the measurement.
     fn folder_table(&self, empty: &[f64], prepared: &[f64], seconds: f64) -> anyhow::Result<Option<Table>> {
-        let (sizes, factor) = (self.folder_sizes()?, SCALE / self.staff.users as f64 * 3600.0 / seconds);
+        let (sizes, factor) = (self.folder_sizes()?, SCALE / self.staff.users() as f64 * 3600.0 / seconds);
         let row = |(index, folder): (usize, &PathBuf)| {
             let mut figures = Figures::default();
             figures.add("mib", sizes[index] / MIB);

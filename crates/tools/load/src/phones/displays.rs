@@ -27,6 +27,8 @@ pub enum State {
     InCall,
     /// The status with this serial number.
     Status(u32),
+    /// The key has no subscription, or its first NOTIFY has not arrived. No change waits for such a key.
+    Dark,
 }
 
 #[derive(Debug, Default)]
@@ -63,13 +65,16 @@ impl Displays {
     pub fn show(&mut self, display: DisplayId, state: State, tally: &mut Tally, now: Instant) {
         let topic = self.topics.get_mut(&display.subject).expect("`add` has created the topic");
         let before = std::mem::replace(&mut topic.displays[display.index], state);
-        match (before == topic.expected, state == topic.expected, &mut topic.change) {
-            (false, true, Some(change)) => {
+        match (before.is_behind(topic.expected), state.is_behind(topic.expected), &mut topic.change) {
+            (true, false, Some(change)) => {
                 change.behind -= 1;
-                tally.to_display.record(now - change.since);
+                if state != State::Dark {
+                    tally.to_display.record(now - change.since);
+                }
             }
-            (true, false, change) => {
-                tally.wrong_states += 1;
+            (false, true, change) => {
+                // The first state of a key may be that before a change which is still on its way.
+                tally.wrong_states += u64::from(before != State::Dark || change.is_none());
                 change.iter_mut().for_each(|change| change.behind += 1);
             }
             _ => {}
@@ -97,13 +102,31 @@ impl Displays {
 
     /// Returns how many displays do not show the last accepted state.
     pub fn outdated(&self) -> usize {
-        self.topics.values().map(Topic::behind).sum()
+        self.topics.keys().map(|subject| self.outdated_states(*subject).count()).sum()
+    }
+
+    /// Returns what each outdated display of a subject shows, and what it should show.
+    pub fn outdated_states(&self, subject: Subject) -> impl Iterator<Item = (State, State)> {
+        let topic = self.topics.get(&subject).into_iter();
+        let states = topic.flat_map(|topic| topic.displays.iter().map(|state| (*state, topic.expected)));
+        states.filter(|(shown, expected)| shown != expected)
+    }
+
+    /// Returns how many displays of a subject are dark.
+    pub fn dark(&self, subject: Subject) -> usize {
+        self.outdated_states(subject).filter(|(shown, _)| *shown == State::Dark).count()
+    }
+}
+
+impl State {
+    fn is_behind(self, expected: State) -> bool {
+        self != expected && self != State::Dark
     }
 }
 
 impl Topic {
     fn behind(&self) -> usize {
-        self.displays.iter().filter(|state| **state != self.expected).count()
+        self.displays.iter().filter(|state| state.is_behind(self.expected)).count()
     }
 }
 
@@ -140,6 +163,19 @@ mod tests {
         displays.show(lamp, State::Ringing, &mut tally, now);
 
         assert_eq!((tally.wrong_states, displays.awaited(CALL), displays.outdated()), (1, 1, 1));
+    }
+
+    #[test]
+    fn a_dark_key_is_outdated_but_delays_no_change_and_has_no_latency() {
+        let (mut displays, mut tally, now) = (Displays::default(), Tally::default(), Instant::now());
+        let lamp = displays.add(CALL);
+        displays.expect(CALL, State::InCall, now);
+
+        displays.show(lamp, State::Dark, &mut tally, now);
+        assert_eq!((displays.awaited(CALL), displays.outdated(), displays.dark(CALL)), (0, 1, 1));
+
+        displays.show(lamp, State::InCall, &mut tally, now);
+        assert_eq!((displays.outdated(), tally.to_display.count(), tally.wrong_states), (0, 0, 0));
     }
 
     #[test]

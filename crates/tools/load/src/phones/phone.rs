@@ -117,6 +117,11 @@ impl Phone {
             .fold(request.header("Expires", expires), |request, tag| request.header("SIP-If-Match", tag))
     }
 
+    /// Makes the next PUBLISH an initial one.
+    pub fn forget_publication(&mut self) {
+        self.entity_tag = None;
+    }
+
     /// Returns the INVITE of a new call, and the phone's lamp until the answer. Without a binding the PBX cannot call the phone, so
     /// the phone calls.
     pub fn invite(&mut self, direction: Direction) -> (Request, State) {
@@ -148,6 +153,11 @@ impl Phone {
     /// Returns whether the callee's 200 is on its way to the caller.
     pub fn awaits_answer(&self) -> bool {
         self.call.as_ref().is_some_and(|call| call.is_answered && !call.is_acknowledged)
+    }
+
+    /// Returns the callee's 200 again, unless it has reached the caller.
+    pub fn repeat_answer(&self) -> Option<(Flow, Bytes)> {
+        self.call.as_ref().filter(|_| self.awaits_answer())?.response()
     }
 
     /// Returns the caller's BYE.

@@ -78,6 +78,13 @@ impl Subscription {
         self.phase == Phase::Active
     }
 
+    pub fn displays(&self) -> Vec<DisplayId> {
+        match &self.resource {
+            Resource::User(display) => vec![*display],
+            Resource::List(entries) => entries.iter().map(|(_, display)| *display).collect(),
+        }
+    }
+
     /// Returns the first SUBSCRIBE of a new dialog.
     pub fn begin(&mut self, expires: u32) -> Request {
         self.dialog.renew();
@@ -120,6 +127,8 @@ impl Subscription {
             if self.phase == Phase::New {
                 self.phase = Phase::Active;
             }
+        } else if response.status() == Some(481) {
+            self.phase = Phase::Ended;
         }
     }
 

@@ -222,6 +222,35 @@ fn a_refused_call_is_acknowledged_and_lights_no_lamp() {
     assert_eq!(lab.phones.outdated_displays(), 0);
 }
 
+#[test]
+fn the_answer_to_a_call_is_repeated_until_it_has_reached_the_caller() {
+    let mut lab = Lab::new(None);
+    let invite = lab.start(Job::Ring(ALICE, Direction::Outgoing));
+    let ringing = lab.receive(&invite).remove(0);
+    lab.receive(&ringing);
+    let lost = lab.start(Job::Answer(ALICE));
+
+    let copy = lab.wait(SECOND / 2).remove(0);
+    lab.receive(&copy);
+
+    assert_eq!(copy.bytes(), lost.bytes());
+    assert!(lab.wait(SECOND).is_empty());
+}
+
+#[test]
+fn the_losses_of_a_domain_that_is_set_apart_do_not_count_for_the_others() {
+    let mut lab = Lab::new(None);
+    lab.phones.has_dark_keys = true;
+    let subscribe = lab.subscribe(Package::Dialog);
+    lab.phones.apart.insert("lab.test".into());
+
+    lab.receive(&notify(&subscribe, 2, "terminated;reason=rejected", ""));
+
+    assert_eq!(lab.phones.tally.losses(), []);
+    assert_eq!(lab.phones.apart_tally.losses(), [("terminated_subscriptions".to_owned(), 1)]);
+    assert_eq!((lab.phones.poll_ended(), lab.phones.dark_lamps(ALICE)), (Some(SubscriptionId(0)), 1));
+}
+
 /// Phones with the user alice, and a clock.
 struct Lab {
     phones: Phones,

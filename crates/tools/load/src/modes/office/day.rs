@@ -43,12 +43,18 @@ pub struct Habits {
     /// Status changes (PUBLISH) in an hour
     #[arg(long, value_name = "N", default_value_t = 2.0, value_parser = options::positive_or_zero)]
     statuses_per_hour: f64,
+    /// The phones that publish a status
+    #[arg(long, value_name = "PERCENT", default_value_t = 100, value_parser = options::percent)]
+    publish_percent: u8,
     /// The time between two REGISTERs
     #[arg(long, value_name = "SECONDS", default_value = "300", value_parser = options::seconds)]
     register_every: Duration,
     /// The time between two refreshes of a subscription
     #[arg(long, value_name = "SECONDS", default_value = "1800", value_parser = options::seconds)]
     subscribe_every: Duration,
+    /// A phone refreshes all its keys at the same moment, as it does if it has subscribed to them at its start
+    #[arg(long)]
+    refresh_together: bool,
     /// The time between two refreshes of the publication
     #[arg(long, value_name = "SECONDS", default_value = "1800", value_parser = options::seconds)]
     publish_every: Duration,
@@ -70,18 +76,27 @@ impl Habits {
         );
         Ok(())
     }
+
+    /// Returns whether a phone publishes a status. Such phones are spread evenly.
+    pub fn publishes(&self, phone: PhoneId) -> bool {
+        let percent = usize::from(self.publish_percent);
+        phone.0 * percent % 100 < percent
+    }
 }
 
 impl Day {
-    pub fn new(habits: Habits, phones: &[PhoneId], subscriptions: &[SubscriptionId], seed: u64) -> Day {
+    /// `keys` has the subscriptions of each phone.
+    pub fn new(habits: Habits, phones: &[PhoneId], keys: &[&[SubscriptionId]], seed: u64) -> Day {
         let (agenda, random) = (BinaryHeap::new(), StdRng::seed_from_u64(seed));
         let mut day =
             Day { habits, agenda, talking: Vec::new(), random, period: None, offset: Duration::ZERO };
         let talking_share = habits.calls_per_hour * habits.talk.div_duration_f64(HOUR);
         for &phone in phones {
             day.plan_within(habits.register_every, Job::Register(phone));
-            day.plan_within(habits.publish_every, Job::RefreshPublication(phone));
-            day.plan_status(phone, Duration::ZERO);
+            if habits.publishes(phone) {
+                day.plan_within(habits.publish_every, Job::RefreshPublication(phone));
+                day.plan_status(phone, Duration::ZERO);
+            }
             if day.random.random_bool(talking_share) {
                 day.talking.push(phone);
                 day.plan_around(Duration::ZERO, habits.talk, Job::HangUp(phone));
@@ -89,7 +104,11 @@ impl Day {
                 day.plan_call(phone, Duration::ZERO);
             }
         }
-        subscriptions.iter().for_each(|id| day.plan_within(habits.subscribe_every, Job::Refresh(*id)));
+        let at_once = if habits.refresh_together { usize::MAX } else { 1 };
+        for subscriptions in keys.iter().flat_map(|keys| keys.chunks(at_once)) {
+            let time = habits.subscribe_every.mul_f64(day.random.random());
+            subscriptions.iter().for_each(|id| day.plan(time, Job::Refresh(*id)));
+        }
         day
     }
 
@@ -171,16 +190,18 @@ impl Schedule for Day {
 }
 
 #[cfg(test)]
-mod tests {
+pub mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
 
-    const HABITS: Habits = Habits {
+    pub const HABITS: Habits = Habits {
         calls_per_hour: 6.0,
         ring: Duration::from_secs(5),
         talk: Duration::from_secs(120),
         statuses_per_hour: 2.0,
+        publish_percent: 100,
+        refresh_together: false,
         register_every: Duration::from_secs(300),
         subscribe_every: Duration::from_secs(1800),
         publish_every: Duration::from_secs(900),
@@ -190,7 +211,7 @@ mod tests {
     fn the_first_minutes_and_the_next_ones_have_the_stated_rates() {
         let phones: Vec<_> = (0..10_000).map(PhoneId).collect();
         let subscriptions: Vec<_> = (0..30_000).map(SubscriptionId).collect();
-        let mut day = Day::new(HABITS, &phones, &subscriptions, 1);
+        let mut day = Day::new(HABITS, &phones, &[&subscriptions], 1);
         let in_six_minutes = [
             ("ring", 6_000),
             ("answer", 6_000),
