@@ -24,7 +24,7 @@ jobs:
           - name: code
             arguments: --no-skip cases seeds core mutants planted ignored fuzz openid
           - name: neighbours
-            arguments: --no-skip upgrade rolls members clients scim pbx package returns
+            arguments: --no-skip upgrade rolls members clients scim pbx package returns day
           - name: faults
             arguments: --no-skip size edge faults chaos sites half_alive overload
           # Skipped unless the repository's variable PROTOS_URL names the archive of the suite, whose licence keeps it out of the repository.

@@ -29,6 +29,7 @@ class Cluster:
         *,
         managers: Sequence[str] = ("manager-1", "manager-2", "manager-3"),
         standbys: Sequence[str] = (),
+        dispatchers: Sequence[str] = ("dispatcher",),
         api_servers: Sequence[str] = ("http-1",),
         manager_settings: Sequence[str] = (),
         dispatcher_settings: Sequence[str] = (),
@@ -39,12 +40,13 @@ class Cluster:
         self.domains = domains
         self.managers = managers
         self.standbys = standbys
+        self.dispatchers = dispatchers
         self.api_servers = api_servers
         self.manager_settings = manager_settings
         self.dispatcher_settings = dispatcher_settings
         self.adapter_settings = adapter_settings
         self.shared_settings = shared_settings
-        self.processes = [*(["auth"] if adapter_settings else []), *managers, *standbys, "dispatcher", *api_servers]
+        self.processes = [*(["auth"] if adapter_settings else []), *managers, *standbys, *dispatchers, *api_servers]
         self.token = os.urandom(16).hex()
         self.secret = os.urandom(16).hex()
         self.ports: dict[tuple[str, str], int] = {}
@@ -52,8 +54,8 @@ class Cluster:
 
     @property
     def sip(self) -> tuple[str, int]:
-        """The address for phones."""
-        return "127.0.0.1", self.port("dispatcher", "sip")
+        """The first dispatcher's address for phones."""
+        return "127.0.0.1", self.port(self.dispatchers[0], "sip")
 
     async def start(self, binary: str, *names: str) -> None:
         """Returns when the processes serve."""
@@ -127,7 +129,7 @@ class Cluster:
         standbys = [address(standby, "grpc") for standby in self.standbys]
         if name in self.api_servers:
             lines += [f"managers = [{', '.join(managers + standbys)}]", f'token = "{self.token}"']
-        elif name == "dispatcher":
+        elif name.startswith("dispatcher"):
             lines += ["[dispatcher]", f"listen = [{address(name, 'sip')}]", f"inner = {address(name, 'inner')}"]
             lines += [f"directory = [{', '.join(managers)}]", *self.dispatcher_settings]
         elif name == "auth":

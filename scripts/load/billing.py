@@ -67,6 +67,10 @@ class Account:
         return f"t{self.customer}.vedette.test"
 
     @property
+    def tenant(self) -> str:
+        return self.domain
+
+    @property
     def uri(self) -> str:
         return f"sip:{self.user}@{self.domain}"
 
@@ -108,11 +112,15 @@ class GrpcBilling:
 
     async def start(self, accounts: list[Account], rate: int, blocked: Sequence[Account] = ()) -> None:
         def entry(account: Account) -> str:
-            fields = {"uri": account.uri, "password": f"{account.user}-pw", "tenant": account.domain, "blocked": account in blocked}
+            fields = {"uri": account.uri, "password": f"{account.user}-pw", "tenant": account.tenant, "blocked": account in blocked}
             fields |= {"name": f"User {account.number}", "person_id": account.user}
             return "[[customer]]\n" + "".join(f"{name} = {json.dumps(value)}\n" for name, value in fields.items())
 
         self.file.write_text("".join(map(entry, accounts)))
+        await self.resume(rate)
+
+    async def resume(self, rate: int) -> None:
+        """Starts the server with the accounts of its last start."""
         with self.log.open("ab") as log:
             command = [*self.command, f"--rate={rate}"]
             self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
