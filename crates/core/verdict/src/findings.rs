@@ -166,17 +166,18 @@ impl ClusterVerdict {
     }
 
     /// Returns whether a manager must not be counted towards a majority: it is down, cut off or behind, or it refuses requests.
+    ///
+    /// While the last two managers are apart, every manager is missing, because that finding names neither. If both counted as healthy,
+    /// `member remove` would remove the third manager, and the broken pair would be the whole cluster.
     pub fn is_missing(&self, manager: &str) -> bool {
         let part = ServicePart::Manager(manager.to_owned());
-        self.faults().any(|finding| {
-            finding.part == part
-                && matches!(
-                    finding.kind,
-                    FindingKind::ManagerDown
-                        | FindingKind::ReplicaBehind
-                        | FindingKind::ManagerCutOff
-                        | FindingKind::ManagerNotServing
-                )
+        self.faults().any(|finding| match finding.kind {
+            FindingKind::ManagersApart => true,
+            FindingKind::ManagerDown
+            | FindingKind::ReplicaBehind
+            | FindingKind::ManagerCutOff
+            | FindingKind::ManagerNotServing => finding.part == part,
+            _ => false,
         })
     }
 }

@@ -174,8 +174,7 @@ fn cut_off(
         .reports()
         .filter(|(member, report)| !member.is_standby && !report.is_new && !report.is_withdrawn);
     // If the manager has a finding of its own, the dispatchers are not the cause.
-    let are_apart = verdict.findings.iter().any(|finding| finding.kind == FindingKind::ManagersApart);
-    let serving = serving.filter(|(member, _)| !are_apart && !verdict.is_missing(&member.name));
+    let serving = serving.filter(|(member, _)| !verdict.is_missing(&member.name));
     let unreached =
         serving.filter(|(member, _)| sightings(member).is_some_and(|seen| !seen.iter().any(is_connected)));
     let managers = words::list(unreached.map(|(member, _)| member.name.as_str()));

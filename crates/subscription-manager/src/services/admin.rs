@@ -293,15 +293,9 @@ impl Admin for AdminService {
             info!(address = %name, "An operator has given up an address of the dispatchers");
             return Ok(Response::new(codec::members(members.status().await)));
         }
-        // That finding names neither of the last two managers. If both counted as healthy, the third one could be removed, and the broken
-        // pair would be the whole cluster.
-        let are_apart = verdict.faults().any(|finding| finding.kind == verdict::FindingKind::ManagersApart);
-        let missing: BTreeSet<_> = topology
-            .members
-            .keys()
-            .copied()
-            .filter(|node| are_apart || verdict.is_missing(&topology.name_of(*node)))
-            .collect();
+        let nodes = topology.members.keys().copied();
+        let missing: BTreeSet<_> =
+            nodes.filter(|node| verdict.is_missing(&topology.name_of(*node))).collect();
         members.change_without(name, action, &missing).await.map_err(|reason| match reason {
             NotChanged::Unknown { .. } => Status::not_found(reason.to_string()),
             NotChanged::Overtaken | NotChanged::NotCommitted => Status::unavailable(reason.to_string()),

@@ -108,6 +108,18 @@ fn trouble_between_the_last_two_managers_names_neither() {
 }
 
 #[test]
+fn managers_that_are_apart_make_no_majority_for_the_removal_of_the_third() {
+    let missing = |observed: &Observations| ["m1", "m2", "m3"].map(|name| judge(observed).is_missing(name));
+    let together = last_two();
+    let mut apart = last_two();
+
+    report(&mut apart, 1).cannot_reach = vec![2];
+
+    assert_eq!(missing(&together), [false, false, true]);
+    assert_eq!(missing(&apart), [true, true, true]);
+}
+
+#[test]
 fn one_of_the_last_two_managers_is_named_for_a_cause_of_its_own() {
     let causes: [fn(&mut Observations); 2] = [
         |observed| report(observed, 2).sync = Duration::from_millis(300),
