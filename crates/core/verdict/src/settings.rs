@@ -9,8 +9,8 @@ use crate::findings::{Finding, FindingKind, ServicePart};
 use crate::observations::Observations;
 use crate::words;
 
-/// The only compared setting that a reload applies. A restart applies every setting, so that remedy is never wrong.
-const RELOADABLE: &str = "manager.pbxs";
+/// The compared settings that a reload applies. A restart applies every setting, so that remedy is never wrong.
+const RELOADABLE: [&str; 3] = ["domains", "tenants", "manager.pbxs"];
 
 /// One setting, and the name of the manager that reports it.
 type Reported<'a> = (&'a str, &'a SettingInForce);
@@ -30,7 +30,7 @@ pub fn differences(observations: &Observations) -> Option<Finding> {
             let reports: Vec<_> = all.iter().copied().filter(|(_, other)| other.key == setting.key).collect();
             if let Some(sentence) = difference(&reports) {
                 sentences.push(sentence);
-                needs_restart |= setting.key != RELOADABLE;
+                needs_restart |= !RELOADABLE.contains(&setting.key.as_str());
             }
         }
     }
@@ -103,7 +103,7 @@ mod tests {
     fn the_remedy_is_a_reload_only_if_a_reload_applies_every_differing_setting() {
         let remedy = |differing: &[&str]| {
             let mut observed = cluster("abc", 0);
-            for key in ["manager.audit", "manager.pbxs"] {
+            for key in ["domains", "tenants", "manager.audit", "manager.pbxs"] {
                 let other = if differing.contains(&key) { "bb" } else { "aa" };
                 for (node, value) in [(1, "aa"), (2, other)] {
                     let setting = SettingInForce { key: key.into(), ..switch(value, "") };
@@ -114,7 +114,7 @@ mod tests {
             (remedy.contains("reload"), remedy.contains("restart"))
         };
 
-        assert_eq!(remedy(&["manager.pbxs"]), (true, false));
+        assert_eq!(remedy(&["domains", "tenants", "manager.pbxs"]), (true, false));
         assert_eq!(remedy(&["manager.audit"]), (false, true));
         assert_eq!(remedy(&["manager.audit", "manager.pbxs"]), (false, true));
     }

@@ -7,7 +7,7 @@ use super::setting::{Reader, Setting, rows};
 
 pub const TOP: &[Setting] = rows! {
     /// The domains served; requests for others are refused with 404.
-    "domains": List(&Text), default(r#"["vedette.test"]"#), read_by(Reader::ALL), reloadable();
+    "domains": List(&Text), default(r#"["vedette.test"]"#), read_by(Reader::ALL), reloadable(), alike();
     /// Shared by managers and dispatchers, at least 16 characters. The keys that sign nonces and flow tokens are derived from it. A process
     /// whose secret differs from that of the managers is refused. The roles auth and http need none.
     "secret": Text, secret(), needed(r#""change me, every role needs the same""#);
@@ -26,14 +26,14 @@ pub const TOP: &[Setting] = rows! {
     /// Customers with several domains; a domain in none of them is a tenant of its own. Managers and the HTTP role read this. A tenant's
     /// token is valid for its own domains, and users of different tenants cannot watch each other: a SUBSCRIBE across tenants is answered
     /// 403, and an existing subscription ends. Without any tenant all domains can watch each other.
-    "tenants": List(&Table(TENANT)), read_by(&[Reader::Manager, Reader::Http]), reloadable(), block(r#"
+    "tenants": List(&Table(TENANT)), read_by(&[Reader::Manager, Reader::Http]), reloadable(), alike(), block(r#"
 [[tenants]]
 name = "acme"
 domains = ["acme.test", "acme.example"]
 watched_by = []               # names of the tenants and peers whose users may watch the users of this one; ["*"] for all
 pbx_networks = []             # networks besides public ones in which a PBX that this tenant enters may be"#);
     /// The presence services of other operators (docs/federation.md). Managers and dispatchers read this; it needs dispatcher.cert.
-    "peers": List(&Table(PEER)), block(r#"
+    "peers": List(&Table(PEER)), alike(), block(r#"
 [[peers]]
 name = "globex"
 domains = ["globex.test"]
@@ -61,23 +61,23 @@ pub const TLS: &[Setting] = rows! {
 
 pub const EXPIRES: &[Setting] = rows! {
     /// A SUBSCRIBE with a shorter lifetime is answered 423.
-    "expires.subscribe.min": Time(TimeUnit::Seconds), default("30");
+    "expires.subscribe.min": Time(TimeUnit::Seconds), default("30"), alike();
     /// The lifetime of a SUBSCRIBE that asks for none.
-    "expires.subscribe.default": Time(TimeUnit::Seconds), default("3600");
+    "expires.subscribe.default": Time(TimeUnit::Seconds), default("3600"), alike();
     /// A longer lifetime of a SUBSCRIBE is shortened to this one.
-    "expires.subscribe.max": Time(TimeUnit::Seconds), default("86400");
+    "expires.subscribe.max": Time(TimeUnit::Seconds), default("86400"), alike();
     /// A PUBLISH with a shorter lifetime is answered 423.
-    "expires.publish.min": Time(TimeUnit::Seconds), default("30");
+    "expires.publish.min": Time(TimeUnit::Seconds), default("30"), alike();
     /// The lifetime of a PUBLISH that asks for none.
-    "expires.publish.default": Time(TimeUnit::Seconds), default("3600");
+    "expires.publish.default": Time(TimeUnit::Seconds), default("3600"), alike();
     /// A longer lifetime of a PUBLISH is shortened to this one.
-    "expires.publish.max": Time(TimeUnit::Seconds), default("86400");
+    "expires.publish.max": Time(TimeUnit::Seconds), default("86400"), alike();
     /// A REGISTER with a shorter lifetime is answered 423.
-    "expires.register.min": Time(TimeUnit::Seconds), default("30");
+    "expires.register.min": Time(TimeUnit::Seconds), default("30"), alike();
     /// The lifetime of a REGISTER that asks for none.
-    "expires.register.default": Time(TimeUnit::Seconds), default("3600");
+    "expires.register.default": Time(TimeUnit::Seconds), default("3600"), alike();
     /// A longer lifetime of a REGISTER is shortened to this one.
-    "expires.register.max": Time(TimeUnit::Seconds), default("86400");
+    "expires.register.max": Time(TimeUnit::Seconds), default("86400"), alike();
 };
 
 pub const HISTORY: &[Setting] = rows! {

@@ -33,36 +33,36 @@ pub const SETTINGS: &[Setting] = rows! {
     "manager.groups": Count, default("1");
     /// The number of managers that hold each group: 3, or 5 to survive the loss of two. With more managers than that, groups split and move by
     /// themselves, and each manager carries a part. Without it every manager holds everything. The cluster keeps the last value.
-    "manager.copies": Count, example("3");
+    "manager.copies": Count, example("3"), alike();
     /// As `copies`, but only for a cluster that is created or restored with this setting.
     "manager.initial_copies": Count, example("3");
     /// The copies of a group are spread over the zones, such as racks or the zones of a cloud.
     "manager.zone": Text, example(r#""eu-central-1a""#);
     /// With `copies`: the time after which the copies of a silent manager are rebuilt at the others; 0: never.
-    "manager.rebuild_after_seconds": Time(TimeUnit::Seconds), default("600");
+    "manager.rebuild_after_seconds": Time(TimeUnit::Seconds), default("600"), alike();
     /// "directory" (the directory of people has the accounts), "open" (no digest, everything allowed) or the URL of an auth-adapter; https://
     /// with [tls]. For several adapters a list, or a name that resolves to all of them, such as that of a headless Service. They are used in
     /// turn, and no request fails because one is missing.
     "manager.auth": List(&Url), needed(r#""http://127.0.0.1:7300""#);
     /// The algorithms of challenges, in this order. RFC 8760 requires the strongest first; some clients read only the first.
     /// "SHA-512-256" is also supported if billing returns that HA1 or checks such digests itself; accounts with a password have all three.
-    "manager.algorithms": List(&Text), default(r#"["MD5", "SHA-256"]"#);
+    "manager.algorithms": List(&Text), default(r#"["MD5", "SHA-256"]"#), alike();
     /// User-Agents, by their first characters, that get a challenge with MD5 only, because they fail if any challenge has another algorithm.
-    "manager.md5_only": List(&Text), default(r#"["baresip v0.", "baresip v1."]"#);
+    "manager.md5_only": List(&Text), default(r#"["baresip v0.", "baresip v1."]"#), alike();
     /// The prefix of a code that sets a status by a call (INVITE), a MESSAGE or a voice menu (HTTP). The digit after it selects the status:
     /// 1 unavailable, 2 available, 3 away, 4 chat, 5 do not disturb, 6 custom. A MESSAGE is sent to the code (*485), or to the sender's own
     /// address with the code as its text. Empty turns it off.
     "manager.feature_code": Text, default(r#""*48""#), read_by(Reader::DISPATCHER_AND_MANAGER), alike();
     /// Whether a P-Asserted-Identity (RFC 3325) replaces the digest. Dispatchers remove the header from all requests except those of
     /// their trusted_peers. Set it to false if another proxy that does not do this connects to the managers.
-    "manager.trust_asserted_identity": Switch, default("true");
+    "manager.trust_asserted_identity": Switch, default("true"), alike();
     /// Whether the auth-adapters of `auth` serve the demo accounts, which then stop working when the cluster has a PBX. `vedette up` and
     /// the Helm chart set it.
     "manager.demo_accounts": Switch, default("false");
     /// Whether credentials with a nonce count (nc) that another request has used are challenged again. Each manager only knows the requests
     /// that it has received. Phones that repeat the count under one nonce and cnonce, or send none (no qop), are then challenged repeatedly
     /// or refused.
-    "manager.check_nc": Switch, default("false");
+    "manager.check_nc": Switch, default("false"), alike();
     /// Whether a subscription ends when its watcher does not answer a NOTIFY within 32 s or is reported as unavailable (408, 480), as
     /// RFC 6665 requires. Otherwise it stays until it expires, and the NOTIFY is retried at growing intervals, so that one lost datagram or
     /// a restarting dispatcher ends no subscription.
@@ -105,11 +105,11 @@ pub const SETTINGS: &[Setting] = rows! {
     /// Mailboxes that these users may watch besides the owner. `address` is a main address, or a name that is no account.
     "manager.mailboxes": List(&Table(MAILBOX)), personal(), alike(), example(r#"[{ address = "600@acme.test", users = ["101", "102"] }]"#);
     /// Addresses and networks besides public ones to which connectors may connect.
-    "manager.connector_networks": List(&Text), default("[]");
+    "manager.connector_networks": List(&Text), default("[]"), alike();
     /// Addresses and networks besides public ones from which the calendars of users may be read.
-    "manager.calendar_networks": List(&Text), default("[]");
+    "manager.calendar_networks": List(&Text), default("[]"), alike();
     /// Addresses and networks besides public ones in which the OpenID providers of tenants may be.
-    "manager.issuer_networks": List(&Text), default("[]");
+    "manager.issuer_networks": List(&Text), default("[]"), alike();
     /// CAs of connectors, calendars and OpenID providers besides the system's, a PEM file.
     "manager.connector_ca": Path, example(r#""/etc/vedette/connector-ca.crt""#);
     /// A forward proxy for connectors, calendars and OpenID providers; HTTPS_PROXY is not used.
@@ -126,7 +126,7 @@ pub const SETTINGS: &[Setting] = rows! {
     "manager.kubernetes": Text, example(r#""vedette-manager""#);
     /// After an upgrade the cluster keeps the behaviour of the older release until every manager has run the newer one for this time. Until
     /// then each manager can be downgraded. `vedette ctl upgrade finish` ends the period at once. 0: only that command ends it.
-    "manager.finish_upgrade_seconds": Time(TimeUnit::Seconds), default("3600");
+    "manager.finish_upgrade_seconds": Time(TimeUnit::Seconds), default("3600"), alike();
     /// The PBX of a domain. It wins over one from the API. Names are looked up at dispatcher.dns, and SIP over TLS trusts
     /// dispatcher.upstream_ca. docs/pbx-reference.md has all settings.
     "manager.pbxs": List(&Table(PBX)), reloadable(), alike(), block(r#"

@@ -8,7 +8,7 @@ use presence_agent::shard::FoundingSwitch;
 use serde::Deserialize;
 use sip::digest::Algorithm;
 
-use super::{Preset, Privacy, Setting, SettingKind, all};
+use super::{Preset, Privacy, Reader, Setting, SettingKind, all, readers};
 use crate::config::{Listing, Settings, example, schema, with};
 
 #[test]
@@ -172,6 +172,45 @@ fn a_setting_that_must_be_alike_says_so_by_its_mark() {
 
         assert!(setting.is_alike || !must_be_alike, "{} lacks `alike()`", setting.key);
     }
+}
+
+#[test]
+fn each_setting_of_a_manager_is_compared_unless_it_may_differ() {
+    // A key, or the beginning of several keys.
+    let may_differ = [
+        // The host: its name, place, addresses, files and size.
+        "advertise manager.name manager.sip manager.grpc manager.advertise_sip manager.data manager.site manager.zone",
+        "manager.kubernetes tls. http. limits. log.format log.level log.otlp",
+        // The way from the host to other servers.
+        "manager.auth manager.demo_accounts manager.connector_ca manager.connector_proxy manager.connector_no_proxy",
+        "manager.connector_proxy_names manager.ami_ca dispatcher.dns",
+        // Only the founding needs them alike.
+        "manager.members manager.groups manager.initial_copies",
+        // A process with another secret is refused.
+        "secret secrets secret_file",
+    ];
+    let may_differ: Vec<_> = may_differ.iter().flat_map(|line| line.split(' ')).collect();
+    let compared: Vec<_> = listed("").0.alike().into_iter().map(|(key, _)| key).collect();
+
+    for key in all().map(|setting| setting.key).filter(|key| readers(key).contains(&Reader::Manager)) {
+        let is_exempt =
+            may_differ.iter().any(|name| key == *name || name.ends_with('.') && key.starts_with(name));
+
+        assert_ne!(compared.contains(&key), is_exempt, "{key} needs either `alike()` or a reason here");
+    }
+}
+
+#[test]
+fn the_remedy_of_the_verdict_knows_the_compared_settings_that_a_reload_applies() {
+    let reloadable = all().filter(|setting| setting.is_alike && setting.is_reloadable);
+
+    let keys: Vec<_> = reloadable.map(|setting| setting.key).collect();
+
+    assert_eq!(
+        keys,
+        ["domains", "tenants", "manager.pbxs"],
+        "change RELOADABLE in verdict/src/settings.rs too"
+    );
 }
 
 #[test]
