@@ -133,8 +133,8 @@ mod tests {
         let served = [working(), working_without_load, failed_once, cut_off(), failing_without_load]
             .map(|other| crate::judge(&with_adapters(cut_off(), other)).served);
 
-        let (yes, partly) = (PhonesServed::Yes, PhonesServed::Partly);
-        assert_eq!(served, [yes, yes, yes, partly, partly]);
+        assert_eq!(served[..3], [PhonesServed::Yes; 3]);
+        assert_eq!(served[3..], [PhonesServed::Partly; 2]);
     }
 
     #[test]

@@ -79,9 +79,10 @@ async fn log_in(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
     let (account, token, next) = (fields.get("account"), fields.get("token"), local(fields.get("next")));
     let mut is_proven = false;
     let logged_in = async {
-        let (user, how) = match token.is_empty() {
-            true => password::check(&pages.service, &visitor.caller, account, fields.get("password")).await?,
-            false => (by_token(&visitor, token).await?, "token"),
+        let (user, how) = if token.is_empty() {
+            password::check(&pages.service, &visitor.caller, account, fields.get("password")).await?
+        } else {
+            (by_token(&visitor, token).await?, "token")
         };
         is_proven = true;
         continue_session(&visitor, user, how, next).await
@@ -126,20 +127,18 @@ async fn continue_session(visitor: &Visitor, user: User, how: &str, next: &str) 
         (present, new) => present == new,
     };
     let is_recent = visitor.session.seconds_left(unix_now()) > LIFETIME * 3 / 4;
-    match is_same
+    if is_same
         && is_recent
         && lasts(&visitor.pages, RequestKind::Write, &visitor.caller, &visitor.session).await.unwrap_or(false)
     {
-        true => Ok(see_other(menu::landing(&visitor.caller, next))),
-        false => {
-            let response = begin_session(visitor, user, how, next).await?;
-            if visitor.session.is_stored {
-                // After a failure the replaced session is listed until it expires.
-                let _ = end_session(visitor).await;
-            }
-            Ok(response)
-        }
+        return Ok(see_other(menu::landing(&visitor.caller, next)));
     }
+    let response = begin_session(visitor, user, how, next).await?;
+    if visitor.session.is_stored {
+        // After a failure the replaced session is listed until it expires.
+        let _ = end_session(visitor).await;
+    }
+    Ok(response)
 }
 
 /// Begins the session of a user who is proven, and leads to `next`, or else to the page of the role.
@@ -238,10 +237,10 @@ fn guest_cookie(visitor: &Visitor) -> [(header::HeaderName, String); 1] {
 /// Parses a form that begins or ends a session. A form of another site arrives without the cookie, and must not replace the browser's session.
 /// An own form needs no token, because another tab may have replaced the cookie.
 fn session_form(visitor: &Visitor, body: &[u8]) -> Result<Fields, Refusal> {
-    match visitor.is_from_own_page {
-        true => Ok(Fields::parse(body)),
-        false => Fields::of_form(visitor, body).map_err(|_| Refusal::Forged),
+    if visitor.is_from_own_page {
+        return Ok(Fields::parse(body));
     }
+    Fields::of_form(visitor, body).map_err(|_| Refusal::Forged)
 }
 
 /// Returns the reason and the remedy of a refusal by the service `Logins`, whose texts are for people.

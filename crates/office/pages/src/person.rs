@@ -157,7 +157,8 @@ pub async fn export(pages: Shared, visitor: Visitor) -> Answer {
 }
 
 async fn page(visitor: &Visitor, who: &PresentityKey, done: &str, refused: Refused) -> ApiResult<PersonPage> {
-    let (service, caller) = (&visitor.pages.service, &visitor.caller);
+    let service = &visitor.pages.service;
+    let caller = &visitor.caller;
     // Directly after a change another manager might still have the old state.
     let (state, sources, watchers, history, (named, is_open_to_colleagues), mut calls, mut calendar, details) =
         tokio::try_join!(

@@ -185,10 +185,11 @@ impl EventReader {
             let counting = Counting { until, includes_start: name == "RRULE" && rules.is_empty() };
             // RFC 5545 section 3.3.10.
             let parts = property.value.split(';').filter(|part| !(event.is_all_day && selects_times(part)));
-            let rule = match rules.len() < MAX_RULES {
-                true => Rule::parse(&Vec::from_iter(parts).join(";"), event.start, to_local, counting, work)
-                    .map_err(|reason| format!("in its {name} {reason}")),
-                false => Err(format!("the event has more than {MAX_RULES} of {name}")),
+            let rule = if rules.len() < MAX_RULES {
+                Rule::parse(&Vec::from_iter(parts).join(";"), event.start, to_local, counting, work)
+                    .map_err(|reason| format!("in its {name} {reason}"))
+            } else {
+                Err(format!("the event has more than {MAX_RULES} of {name}"))
             };
             match rule {
                 Ok(rule) => rules.push(rule),

@@ -89,10 +89,11 @@ pub async fn run(client: &Client, args: &Args, out: &mut Output<'_>) -> Result<(
         _ = tokio::signal::ctrl_c() => return Err(Failure::Incomplete("it was interrupted".into())),
     };
     let text = if out.as_json { serde_json::to_string_pretty(&written)? } else { written.to_string() };
-    match is_output(&args.file) {
+    if is_output(&args.file) {
         // Standard output has the backup.
-        true => eprintln!("{text}"),
-        false => writeln!(out.writer, "{text}")?,
+        eprintln!("{text}");
+    } else {
+        writeln!(out.writer, "{text}")?;
     }
     Ok(())
 }

@@ -91,11 +91,13 @@ async fn serve_halves(
     let is_http2 = start == PREFACE;
     let io = TokioIo::new(tokio::io::join(Cursor::new(start).chain(read), WriteTimeout::new(write)));
     let busy = Arc::new(());
-    let (router, in_use) = (TowerToHyperService::new(router), busy.clone());
+    let in_use = busy.clone();
+    let router = TowerToHyperService::new(router);
     // Adds the client's address to each request. `busy` is held until the response has been sent.
     let service = service_fn(move |mut request: hyper::Request<Incoming>| {
         request.extensions_mut().insert(peer);
-        let (answer, in_use) = (router.call(request), in_use.clone());
+        let answer = router.call(request);
+        let in_use = in_use.clone();
         async move { Ok(answer.await?.map(|body| Busy { body, _in_use: in_use })) }
     });
     let ended = if is_http2 {

@@ -48,7 +48,8 @@ pub async fn page(visitor: Visitor, query: Fields) -> Answer {
 }
 
 pub async fn set_password(visitor: Visitor, body: Bytes) -> Answer {
-    let (fields, address) = (Fields::of_form(&visitor, &body)?, own_address(&visitor)?);
+    let fields = Fields::of_form(&visitor, &body)?;
+    let address = own_address(&visitor)?;
     let present =
         v1::CheckPasswordRequest { account: address.to_string(), password: fields.get("present").to_owned() };
     let request = v1::SetPasswordRequest { present: Some(present), ..Default::default() };
@@ -69,7 +70,8 @@ pub async fn set_password(visitor: Visitor, body: Bytes) -> Answer {
 
 /// Ends the session with the id in the form, or else all sessions but the visitor's.
 pub async fn end_sessions(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
-    let (fields, address) = (Fields::of_form(&visitor, &body)?, own_address(&visitor)?);
+    let fields = Fields::of_form(&visitor, &body)?;
+    let address = own_address(&visitor)?;
     let service = &pages.service;
     let id = fields.get("id");
     let current = visitor.session.credential().key;
@@ -93,7 +95,9 @@ pub async fn end_sessions(pages: Shared, visitor: Visitor, body: Bytes) -> Answe
 }
 
 async fn account_page(visitor: &Visitor) -> Result<AccountPage, Refusal> {
-    let (service, caller, address) = (&visitor.pages.service, &visitor.caller, own_address(visitor)?);
+    let service = &visitor.pages.service;
+    let caller = &visitor.caller;
+    let address = own_address(visitor)?;
     let (details, sessions) =
         tokio::try_join!(service.people.get(caller, address), service.credentials.sessions(caller, address))?;
     let own =

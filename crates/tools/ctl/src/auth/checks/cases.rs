@@ -154,7 +154,8 @@ pub fn unknown_method(script: &Script) -> Vec<Case> {
 }
 
 pub fn strange_account(script: &Script) -> Vec<Case> {
-    let (user, host) = (script.account.uri.user.as_str(), script.account.uri.host.as_str());
+    let user = script.account.uri.user.as_str();
+    let host = script.account.uri.host.as_str();
     refused(
         [
             format!("sip:{user}\r\n@{host}"),
