@@ -26,6 +26,8 @@ metric_list! {
         "Requests that await the answer of a manager.";
     gauge QUEUED_SUBSCRIBES = "vedette_dispatcher_subscribes_queued"
         "New SUBSCRIBEs that wait for their turn at the managers, as after a power failure.";
+    gauge QUEUED_REGISTERS = "vedette_dispatcher_registers_queued"
+        "REGISTERs, and reports of those that a PBX has accepted, that wait for their turn at the managers.";
     counter OVERSIZE = "vedette_dispatcher_oversize_total"
         "Requests to UDP phones that exceed the size of a datagram, by what was `done`: datagram (sent all the same), tcp or refused.";
     gauge KEPT_FLOWS = "vedette_dispatcher_kept_flows"
@@ -98,6 +100,7 @@ pub struct Metrics {
     pub gave_up: Counter,
     pub in_flight: Gauge,
     pub queued_subscribes: Gauge,
+    pub queued_registers: Gauge,
     pub queued: Gauge,
     pub kept_flows: Gauge,
     pub probes: Counter,
@@ -141,6 +144,7 @@ impl Metrics {
             gave_up: counter!(GAVE_UP),
             in_flight: gauge!(IN_FLIGHT),
             queued_subscribes: gauge!(QUEUED_SUBSCRIBES),
+            queued_registers: gauge!(QUEUED_REGISTERS),
             queued: gauge!(QUEUED),
             kept_flows: gauge!(KEPT_FLOWS),
             probes: counter!(PROBES),

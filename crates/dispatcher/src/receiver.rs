@@ -304,6 +304,7 @@ impl Receiver {
             proxy.handle_timeout(now, sender);
             self.metrics.in_flight.set(proxy.pending_at_managers() as f64);
             self.metrics.queued_subscribes.set(proxy.queued_subscribes() as f64);
+            self.metrics.queued_registers.set(proxy.queued_registers() as f64);
             proxy.poll_timeout()
         });
         // Pings update the health too, but without a connection to any manager there is no ping, and the health would go stale.

@@ -30,14 +30,14 @@ use crate::managers::{ManagerHealths, ManagerId, Order};
 use crate::settings::{ProxyLimits, ProxyTimings};
 
 mod answered;
+mod burst_queue;
 mod pending_request;
-mod subscribe_queue;
 
 use answered::Answered;
+pub use burst_queue::{BurstMethod, BurstRequest};
+use burst_queue::{BurstQueue, TurnEnd};
 use pending_request::PendingRequest;
 pub use pending_request::Relayed;
-pub use subscribe_queue::SubscribeSender;
-use subscribe_queue::{Dequeued, SubscribeQueue};
 
 /// The requests that wait for a manager, each with its timer.
 pub struct PendingRequests {
@@ -46,7 +46,7 @@ pub struct PendingRequests {
     widest_window: (usize, usize),
     timings: ProxyTimings,
     entries: BTreeMap<Key, PendingRequest>,
-    queue: SubscribeQueue,
+    queue: BurstQueue,
     /// The requests that got another final response than 503, or none. A retransmission of such a request never gets 503.
     answered: Answered,
     /// The requests that got 503. A retransmission of such a request gets 503 again (RFC 3261 section 17.2.2).
@@ -78,7 +78,7 @@ pub enum RequestPriority {
     InLocalDialog,
     New,
     /// Waits for its turn in a burst, while all other requests pass.
-    NewSubscription(SubscribeSender),
+    InTurn(BurstRequest),
 }
 
 /// There is no room for the request; see [`PendingRequests::try_refuse`].
@@ -97,7 +97,7 @@ impl PendingRequests {
             widest_window: (limits.window, limits.window_bytes),
             timings: ProxyTimings { manager_timeout, pause, ..*timings },
             entries: BTreeMap::new(),
-            queue: SubscribeQueue::default(),
+            queue: BurstQueue::default(),
             answered: Answered::new(limits.answered, timings.give_up),
             refused: Answered::new(limits.answered, timings.give_up),
             bytes: 0,
@@ -134,11 +134,11 @@ impl PendingRequests {
                 let mut entry = PendingRequest::new(key, request, self.admitted, order, answered, now);
                 entry.stays_with_first = priority == RequestPriority::InLocalDialog;
                 // If only the response was lost, the sender has no time for a second wait.
-                if let RequestPriority::NewSubscription(sender) = priority
+                if let RequestPriority::InTurn(burst) = priority
                     && !answered
                 {
                     entry.is_queued = true;
-                    self.queue.push(key, entry.request.len(), sender, now);
+                    self.queue.push(key, entry.request.len(), burst, now);
                 }
                 vacant.insert(entry);
                 self.advance(key, healths, now);
@@ -147,29 +147,27 @@ impl PendingRequests {
         Ok(())
     }
 
-    /// Sends the new SUBSCRIBEs whose turn has come, and refuses those that have waited too long.
+    /// Sends the requests whose turn has come.
     pub fn send_queued(&mut self, healths: &ManagerHealths, now: Instant) {
-        while let Some((key, reason)) = self.queue.pop(now) {
+        while let Some((key, domain)) = self.queue.pop() {
             // The late response to an earlier copy may have ended the request.
             let Some(entry) = self.entries.get_mut(&key).filter(|entry| entry.is_queued) else { continue };
-            match reason {
-                Dequeued::Turn => {
-                    entry.is_queued = false;
-                    // The wait for a manager counts from here. Otherwise a short election would refuse the whole queue.
-                    entry.tried_since = now;
-                    self.advance(key, healths, now);
-                    if self.holds(key) {
-                        self.queue.begin_turn(key);
-                    }
-                }
-                Dequeued::TimedOut => self.refuse(key, now),
-            }
+            entry.is_queued = false;
+            // The wait for a manager counts from here. Otherwise a short election would refuse the whole queue.
+            entry.tried_since = now;
+            self.queue.begin_turn(key, domain);
+            self.advance(key, healths, now);
         }
     }
 
-    /// Returns the number of new SUBSCRIBEs that wait for their turn.
+    /// Returns the number of requests that wait for their turn.
     pub fn queued(&self) -> usize {
         self.queue.len()
+    }
+
+    /// Returns the number of SUBSCRIBEs among them.
+    pub fn queued_subscribes(&self) -> usize {
+        self.queue.subscribes()
     }
 
     /// Returns whether the request waits for its turn.
@@ -220,7 +218,7 @@ impl PendingRequests {
         }
         let Some(entry) = self.entries.get_mut(&key) else { return false };
         let Some(pause) = entry.postpone(max_age, now) else { return false };
-        self.queue.end_turn(key);
+        self.queue.end_turn(key, TurnEnd::Answered);
         self.timers.remove(&(entry.due, key));
         entry.due = now + pause;
         self.timers.insert((entry.due, key));
@@ -230,6 +228,7 @@ impl PendingRequests {
     /// Removes a request that got its final response. Returns whether it was pending.
     pub fn answered(&mut self, key: Key, now: Instant) -> bool {
         self.answered.add(key, now);
+        self.queue.end_turn(key, TurnEnd::Answered);
         self.remove(key).is_some()
     }
 
@@ -298,16 +297,22 @@ impl PendingRequests {
     }
 
     pub fn poll_timeout(&self) -> Option<Instant> {
-        self.timers.first().map(|(due, _)| *due)
+        let due = self.timers.first().map(|(due, _)| *due);
+        [due, self.queue.first_deadline()].into_iter().flatten().min()
     }
 
     pub fn handle_timeout(&mut self, healths: &ManagerHealths, now: Instant) {
+        while let Some(key) = self.queue.pop_overdue(now) {
+            if self.is_queued(key) {
+                self.refuse(key, now);
+            }
+        }
         while let Some((due, key)) = self.timers.first().copied() {
             if due > now {
                 return;
             }
             self.timers.pop_first();
-            self.queue.end_turn(key);
+            self.queue.end_turn(key, TurnEnd::Unanswered);
             match self.entries.get_mut(&key) {
                 Some(entry) if entry.gives_up_at(&self.timings) > now => {
                     entry.begin_round();
@@ -348,16 +353,18 @@ impl PendingRequests {
                 (self.limits.window, self.limits.window_bytes)
             }
             // Leave room for the keys of other domains beside the long queue of one domain.
-            RequestPriority::NewSubscription(sender)
-                if self.queued() > 0 && self.queue.len_of(sender.domain) < self.limits.window / 100 =>
+            RequestPriority::InTurn(BurstRequest { method: BurstMethod::Subscribe, domain, .. })
+                if self.queued() > 0 && self.queue.len_of(domain) < self.limits.window / 100 =>
             {
                 (self.limits.window / 20 * 17, self.limits.window_bytes / 20 * 17)
             }
-            // Leave room for calls and PUBLISHes beside a long queue.
-            RequestPriority::NewSubscription(..) if self.queued() > 0 => {
+            // Leave room for calls, REGISTERs and PUBLISHes beside a long queue.
+            RequestPriority::InTurn(BurstRequest { method: BurstMethod::Subscribe, .. })
+                if self.queued() > 0 =>
+            {
                 (self.limits.window / 10 * 8, self.limits.window_bytes / 10 * 8)
             }
-            RequestPriority::New | RequestPriority::NewSubscription(..) => {
+            RequestPriority::New | RequestPriority::InTurn(_) => {
                 (self.limits.window / 10 * 9, self.limits.window_bytes / 10 * 9)
             }
         };
@@ -423,7 +430,7 @@ impl PendingRequests {
 
     fn remove(&mut self, key: Key) -> Option<PendingRequest> {
         let entry = self.entries.remove(&key)?;
-        self.queue.end_turn(key);
+        self.queue.end_turn(key, TurnEnd::Unanswered);
         self.timers.remove(&(entry.due, key));
         self.bytes -= entry.request.len();
         Some(entry)

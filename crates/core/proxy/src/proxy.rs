@@ -91,7 +91,7 @@ impl Proxy {
     ) {
         self.manager_response(response, from, now, network);
         if self.presence.pending.queued() > 0 {
-            // Each change ends by sending the SUBSCRIBEs whose turn has come.
+            // Each change ends by sending the requests whose turn has come.
             self.change_pending(now, network, |_, _| ());
         }
     }

@@ -190,18 +190,20 @@ impl DomainShares {
 /// The domains take turns, and each has its share of the open turns as in [`DomainShares`]. The rotation alone is not enough: billing
 /// makes the work of a burst wait for seconds, and that work would hold all turns meanwhile.
 ///
-/// A single domain gets `MAX_OF_DOMAIN` turns, and all domains together a third more. A domain is the hash of its name.
+/// A domain is the hash of its name.
 #[derive(Debug, Default)]
-pub struct DomainTurns<const MAX_OF_DOMAIN: usize> {
+pub struct DomainTurns {
     open_by_domain: BTreeMap<u64, usize>,
     open: usize,
     last_domain: u64,
 }
 
-impl<const MAX_OF_DOMAIN: usize> DomainTurns<MAX_OF_DOMAIN> {
+impl DomainTurns {
     /// Returns the next of the `waiting` domains that may begin a turn. Call [`Self::begin`] if its work stays open.
-    pub fn next<Queue>(&mut self, waiting: &BTreeMap<u64, Queue>) -> Option<u64> {
-        let free = (MAX_OF_DOMAIN * 4 / 3).saturating_sub(self.open);
+    ///
+    /// A single domain gets `max_of_domain` turns, and all domains together a third more.
+    pub fn next<Queue>(&mut self, waiting: &BTreeMap<u64, Queue>, max_of_domain: usize) -> Option<u64> {
+        let free = (max_of_domain * 4 / 3).saturating_sub(self.open);
         // Without this return, each call would read all waiting domains.
         if free == 0 {
             return None;
@@ -273,11 +275,11 @@ mod tests {
 
     #[test]
     fn domains_take_turns_and_a_domain_whose_turns_never_end_stops_no_other() {
-        let mut turns = DomainTurns::<6>::default();
+        let mut turns = DomainTurns::default();
         let mut begin_all = |waiting: &[u64]| {
             let waiting = BTreeMap::from_iter(waiting.iter().map(|domain| (*domain, ())));
             let mut begun = Vec::new();
-            while let Some(domain) = turns.next(&waiting) {
+            while let Some(domain) = turns.next(&waiting, 6) {
                 turns.begin(domain);
                 begun.push(domain);
             }
@@ -288,7 +290,7 @@ mod tests {
         assert_eq!(begin_all(&[1, 2, 3]), [3, 1]);
 
         turns.end(3);
-        assert_eq!(turns.next(&BTreeMap::from([(2, ()), (4, ())])), Some(4));
+        assert_eq!(turns.next(&BTreeMap::from([(2, ()), (4, ())]), 6), Some(4));
     }
 
     #[test]

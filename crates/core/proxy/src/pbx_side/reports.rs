@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use placement::PresentityKey;
 use presence::registration::LOG_OUT;
 use sip::control::{BindingFinding, CallDecision, Onward, PbxVouch};
 use sip::{Edit, Message, Method, Name};
@@ -11,7 +12,9 @@ use super::{Context, PbxSide};
 use crate::branch::Key;
 use crate::network::{Queue, full};
 use crate::observer::{ObservedChange, Observer, ObserverReport};
+use crate::pending_requests::{BurstMethod, BurstRequest, RequestPriority};
 use crate::presence_side::RefusedOwnRequest;
+use crate::throttle::{HasCredentials, ThrottledSource};
 
 /// Wait at least this long after the managers failed to record a report.
 const FAILED: Duration = Duration::from_secs(2);
@@ -82,16 +85,26 @@ impl PbxSide {
                 }
             }
         };
-        if !self.send_own_request(*key, report, cx)
+        if !self.send_with_priority(*key, report, priority_of(change, user), cx)
             && let Some(observer) = &mut self.observer
         {
             observer.failed(*key, FAILED, cx.now);
         }
     }
 
-    /// Signs a report or a question and sends it to the managers. Returns whether it is pending.
+    /// Signs a question and sends it to the managers. Returns whether it is pending.
     pub(super) fn send_own_request(&mut self, key: Key, request: Bytes, cx: &mut Context) -> bool {
-        let (is_pending, refused) = cx.presence.admit_own_request(key, request, cx.now, cx.network);
+        self.send_with_priority(key, request, RequestPriority::New, cx)
+    }
+
+    fn send_with_priority(
+        &mut self,
+        key: Key,
+        request: Bytes,
+        priority: RequestPriority,
+        cx: &mut Context,
+    ) -> bool {
+        let (is_pending, refused) = cx.presence.admit_own_request(key, request, priority, cx.now, cx.network);
         self.own_requests_refused(refused, cx);
         is_pending
     }
@@ -141,4 +154,18 @@ impl PbxSide {
             self.call_decided(key, answer.map_or(CallDecision::RING, CallDecision::of), cx);
         }
     }
+}
+
+/// Lets the reports of bindings wait like the REGISTERs that they follow. After a power failure a PBX accepts thousands at once, and the
+/// calls of all customers would wait behind them at the managers.
+fn priority_of(change: &ObservedChange, user: &PresentityKey) -> RequestPriority {
+    let (ObservedChange::Binding { phone, .. } | ObservedChange::Finding { phone, .. }) = change else {
+        return RequestPriority::New;
+    };
+    RequestPriority::InTurn(BurstRequest {
+        domain: placement::hash(user.domain().as_bytes()),
+        source: ThrottledSource::of(phone),
+        method: BurstMethod::Register,
+        credentials: HasCredentials::Present,
+    })
 }

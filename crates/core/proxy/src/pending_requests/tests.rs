@@ -1,4 +1,4 @@
-use super::subscribe_queue::{MAX_TURNS, MAX_WAIT};
+use super::burst_queue::{MAX_TURNS, MAX_WAIT, MIN_TURNS};
 use super::*;
 use crate::branch::{self, InnerBranch};
 use crate::local_addresses::Flow;
@@ -460,7 +460,7 @@ fn the_bytes_of_the_requests_are_limited_too() {
     assert_eq!(second, Err(TooManyRequests));
 }
 
-// A burst of SUBSCRIBEs
+// A burst
 
 #[test]
 fn in_a_burst_each_response_lets_the_oldest_subscribe_follow() {
@@ -523,6 +523,36 @@ fn a_silent_manager_keeps_its_turns_for_one_second() {
 }
 
 #[test]
+fn a_burst_begins_with_few_turns_and_each_response_adds_one() {
+    let mut pending = PendingRequests::new(&ProxyLimits::default(), &ProxyTimings::default());
+    for quiet in 1_000..1_100 {
+        subscribe(&mut pending, Key(quiet)).unwrap();
+        pending.answered(Key(quiet), START);
+    }
+    sent(&mut pending);
+
+    (0..100).for_each(|number| subscribe(&mut pending, Key(number)).unwrap());
+    let first = sent(&mut pending).len();
+    pending.answered(Key(0), START);
+    pending.send_queued(&all(Live), START);
+
+    assert_eq!((first, sent(&mut pending).len()), (MIN_TURNS, 2));
+}
+
+#[test]
+fn managers_that_answer_nothing_in_time_get_few_further_requests() {
+    let mut pending = with_queue(1_000);
+
+    for seconds in 1..=3 {
+        pending.handle_timeout(&all(Live), START + seconds * SECOND);
+        pending.answered(Key(seconds.into()), START + seconds * SECOND);
+        pending.send_queued(&all(Live), START + seconds * SECOND);
+    }
+
+    assert_eq!(pending.queued(), 1_000 - 3 * MIN_TURNS);
+}
+
+#[test]
 fn an_election_refuses_no_subscribe_that_has_waited_long_for_its_turn() {
     let mut pending = with_queue(1);
     sent(&mut pending);
@@ -539,7 +569,7 @@ fn a_subscribe_without_a_turn_gets_503_before_its_sender_gives_up() {
     let mut pending = with_queue(1);
     sent(&mut pending);
 
-    pending.send_queued(&all(Live), START + MAX_WAIT);
+    pending.handle_timeout(&all(Live), START + MAX_WAIT);
 
     assert_eq!(pending.poll_output(), Some(RequestAction::Refuse { request: request() }));
 }
@@ -581,19 +611,45 @@ fn managers_that_refuse_get_no_further_subscribe_for_that() {
 
 #[test]
 fn domains_take_turns_however_many_sites_each_has_and_also_behind_one_proxy() {
-    let mut pending = with_queue(1);
-    for (place, domain, site) in [(1, 1, 2), (2, 1, 3), (3, 2, 1), (4, 2, 1)] {
+    let mut pending = with_queue(0);
+    for (place, domain, site) in [(0, 2, 1), (1, 2, 2), (2, 2, 3), (3, 3, 1), (4, 3, 1)] {
         let priority = new_key(domain, site, HasCredentials::Absent);
         pending.admit(queued_key(place), request(), order(), priority, &all(Live), START).unwrap();
     }
 
-    for answered in 0..3 {
-        pending.answered(Key(answered), START);
-        pending.send_queued(&all(Live), START);
-    }
+    pending.send_queued(&all(Live), START);
 
-    let are_queued = [0, 1, 2, 3, 4].map(|place| pending.is_queued(queued_key(place)));
-    assert_eq!(are_queued, [true, false, true, false, false]);
+    let keys = pending.outputs.iter().skip(MAX_TURNS).map(|output| match output {
+        RequestAction::Send { key, .. } => *key,
+        other => panic!("{other:?}"),
+    });
+    assert_eq!(Vec::from_iter(keys), [1, 3, 2, 4, 0].map(queued_key));
+}
+
+#[test]
+fn a_domain_whose_turns_all_wait_for_billing_does_not_delay_another_domain() {
+    let mut pending = with_queue(1);
+    let priority = new_key(2, 1, HasCredentials::Absent);
+
+    pending.admit(queued_key(1), request(), order(), priority, &all(Live), START).unwrap();
+    pending.send_queued(&all(Live), START);
+
+    assert_eq!([0, 1].map(|place| pending.is_queued(queued_key(place))), [true, false]);
+}
+
+#[test]
+fn a_register_waits_for_its_turn_and_then_goes_before_the_keys_of_its_site() {
+    let mut pending = with_queue(1);
+    let now = START + 20 * SECOND;
+    let priority = in_turn(BurstMethod::Register, 1, 1, HasCredentials::Absent);
+    pending.admit(queued_key(1), request(), order(), priority, &all(Live), now).unwrap();
+    pending.send_queued(&all(Live), now);
+    assert_eq!((pending.queued(), pending.queued_subscribes()), (2, 1));
+
+    pending.answered(Key(0), now);
+    pending.send_queued(&all(Live), now);
+
+    assert_eq!([0, 1].map(|place| pending.is_queued(queued_key(place))), [true, false]);
 }
 
 #[test]
@@ -614,7 +670,7 @@ fn the_answer_to_a_challenge_may_wait_as_long_as_any_subscribe() {
     let priority = new_key(1, 1, HasCredentials::Present);
     pending.admit(queued_key(0), request(), order(), priority, &all(Live), START).unwrap();
 
-    pending.send_queued(&all(Live), START + (MAX_WAIT - SECOND));
+    pending.handle_timeout(&all(Live), START + (MAX_WAIT - SECOND));
 
     assert!(pending.is_queued(queued_key(0)));
 }
@@ -654,19 +710,20 @@ fn a_request_that_has_waited_long_for_billing_gets_its_503_before_its_sender_giv
 }
 
 fn new_key(domain: u64, site: u8, credentials: HasCredentials) -> RequestPriority {
-    let remote = ([192, 0, 2, site], 5060).into();
-    let flow = Flow { transport: sip::Transport::Udp, listener: 0, remote, connection: 0 };
-    RequestPriority::NewSubscription(SubscribeSender {
-        domain,
-        source: ThrottledSource::of(&flow),
-        credentials,
-    })
+    in_turn(BurstMethod::Subscribe, domain, site, credentials)
 }
 
-/// Returns a window of 20,000 in which all turns are taken, and `length` further SUBSCRIBEs wait.
+fn in_turn(method: BurstMethod, domain: u64, site: u8, credentials: HasCredentials) -> RequestPriority {
+    let remote = ([192, 0, 2, site], 5060).into();
+    let flow = Flow { transport: sip::Transport::Udp, listener: 0, remote, connection: 0 };
+    RequestPriority::InTurn(BurstRequest { domain, source: ThrottledSource::of(&flow), method, credentials })
+}
+
+/// Returns a window of 20,000 in which domain 1 has all its turns, and `length` further SUBSCRIBEs wait.
 fn with_queue(length: usize) -> PendingRequests {
     let limits = ProxyLimits { window: 20_000, ..ProxyLimits::default() };
     let mut pending = PendingRequests::new(&limits, &ProxyTimings::default());
+    pending.queue.earn_all_turns();
     for number in 0..MAX_TURNS + length {
         subscribe(&mut pending, Key(number as u128)).unwrap();
     }

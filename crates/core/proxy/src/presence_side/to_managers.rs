@@ -12,7 +12,9 @@ use crate::forward::{self, Forwarded};
 use crate::local_addresses::Flow;
 use crate::managers::{ManagerHealth, ManagerHealths, ManagerId};
 use crate::network::{DropReason, Network, ProxyEvent, Queue, full};
-use crate::pending_requests::{PendingRequests, Relayed, RequestAction, RequestPriority, SubscribeSender};
+use crate::pending_requests::{
+    BurstMethod, BurstRequest, PendingRequests, Relayed, RequestAction, RequestPriority,
+};
 use crate::refusal::{self, ProxyRefusal};
 use crate::throttle::{HasCredentials, ThrottledSource};
 
@@ -50,11 +52,14 @@ impl PresenceSide {
         }
         if self.managers.subscriber(request).is_some() {
             priority = RequestPriority::InLocalDialog;
-        } else if priority == RequestPriority::New && request.method() == Method::Subscribe {
+        } else if priority == RequestPriority::New
+            && let Some(method) = BurstMethod::of(request.method())
+        {
             let domain = served_domain(request, &self.local);
-            priority = RequestPriority::NewSubscription(SubscribeSender {
+            priority = RequestPriority::InTurn(BurstRequest {
                 domain: domain.map_or(0, |domain| placement::hash(domain.as_bytes())),
                 source: ThrottledSource::of(from),
+                method,
                 credentials: HasCredentials::of(request),
             });
         }
@@ -74,7 +79,7 @@ impl PresenceSide {
         }
     }
 
-    /// Returns whether this is the retransmission of a SUBSCRIBE that waits for its turn. In a burst most datagrams are.
+    /// Returns whether this is the retransmission of a request that waits for its turn. In a burst most datagrams are.
     pub fn is_queued(&self, request: &Message, from: &Flow) -> bool {
         if self.pending.queued() == 0 {
             return false;
@@ -164,6 +169,7 @@ impl PresenceSide {
         &mut self,
         key: Key,
         request: Bytes,
+        priority: RequestPriority,
         now: Instant,
         network: &mut dyn Network,
     ) -> (bool, Vec<RefusedOwnRequest>) {
@@ -171,7 +177,7 @@ impl PresenceSide {
         let bytes = self.own_requests.sign(&request);
         let order = self.managers.order(&request);
         let (admitted, refused) = self.with_pending(now, network, |pending, managers| {
-            pending.admit(key, bytes, order, RequestPriority::New, managers, now)
+            pending.admit(key, bytes, order, priority, managers, now)
         });
         full(network, Queue::PendingRequests, admitted.is_err().into());
         (admitted.is_ok(), refused)

@@ -57,7 +57,12 @@ impl Proxy {
 
     /// Returns the number of new SUBSCRIBEs that wait for their turn.
     pub fn queued_subscribes(&self) -> usize {
-        self.presence.pending.queued()
+        self.presence.pending.queued_subscribes()
+    }
+
+    /// Returns the number of REGISTERs and reports of bindings that wait for their turn.
+    pub fn queued_registers(&self) -> usize {
+        self.presence.pending.queued() - self.queued_subscribes()
     }
 
     /// Returns the number of UDP flows that are kept open.
