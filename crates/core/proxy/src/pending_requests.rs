@@ -62,8 +62,8 @@ pub struct PendingRequests {
 pub enum RequestAction {
     /// Send to this manager; call [`PendingRequests::unsent`] if that fails.
     Send { key: Key, manager: ManagerId, request: Bytes, retry: bool },
-    /// Every manager refused: answer 503.
-    Refuse { request: Bytes },
+    /// Every manager refused: answer 503, with the Warning of a manager.
+    Refuse { request: Bytes, warning: Option<Box<str>> },
     /// The request timed out without a response.
     GaveUp { request: Bytes },
 }
@@ -251,6 +251,13 @@ impl PendingRequests {
         self.timers.insert((entry.due, key));
     }
 
+    /// Keeps the Warning of a manager's 503 for the sender.
+    pub fn keep_warning(&mut self, key: Key, warning: &str) {
+        if let Some(entry) = self.entries.get_mut(&key) {
+            entry.warning = Some(warning.into());
+        }
+    }
+
     /// Records that the manager answered 503 to the latest branch, and so has not processed the request.
     pub fn refused(&mut self, key: Key, manager: ManagerId, healths: &ManagerHealths, now: Instant) {
         let Some(entry) = self.entries.get_mut(&key) else { return };
@@ -417,7 +424,7 @@ impl PendingRequests {
         self.refused.add(key, now);
         if let Some(entry) = self.remove(key) {
             debug_assert!(entry.is_refused(), "a 503 means that no manager has processed the request");
-            self.outputs.push_back(RequestAction::Refuse { request: entry.request });
+            self.outputs.push_back(RequestAction::Refuse { request: entry.request, warning: entry.warning });
         }
     }
 

@@ -360,6 +360,9 @@ impl Proxy {
         network: &mut dyn Network,
     ) {
         let branch = response.values(Name::Via).next().and_then(|via| self.presence.local.inner_branch(via));
+        if let Some(warning) = response.extension("Warning") {
+            self.presence.pending.keep_warning(key, &String::from_utf8_lossy(warning));
+        }
         let is_latest = branch.is_some_and(|branch| self.presence.pending.is_latest(key, branch));
         self.change_pending(now, network, |pending, managers| {
             if is_latest {

@@ -37,12 +37,15 @@ pub enum ProxyRefusal {
     Unavailable(Duration),
     #[error("too many requests are pending")]
     Overloaded(Duration),
+    /// As `Unavailable`, because one upstream has too many unanswered requests.
+    #[error("too many requests wait for the upstream")]
+    UpstreamFull(Duration),
     /// Answered 504 (RFC 3261 21.5.5). After a 503 the phone would avoid this service altogether, its presence too.
     #[error("the upstream does not answer")]
     UpstreamSilent,
     /// Its source exceeds a limit. Answered 480: after a 503 a proxy would stop forwarding the requests of all its users.
-    #[error("the source exceeds a limit: {0}")]
-    Throttled(&'static str, Duration),
+    #[error("the source exceeds a limit: {reason}")]
+    Throttled { reason: &'static str, setting: &'static str, wait: Duration },
     /// The connection of the flow token is closed (RFC 5626 5.3.1), or a balancer sends the phone to another dispatcher.
     #[error("the flow of the token is not open at this dispatcher")]
     FlowFailed,
@@ -82,9 +85,12 @@ impl ProxyRefusal {
             ProxyRefusal::Loop => 482,
             ProxyRefusal::ProxyRequire => 420,
             ProxyRefusal::NothingToCancel | ProxyRefusal::UpstreamRemoved => 481,
-            ProxyRefusal::Unavailable(_) | ProxyRefusal::Overloaded(_) | ProxyRefusal::BusyConnection => 503,
+            ProxyRefusal::Unavailable(_)
+            | ProxyRefusal::Overloaded(_)
+            | ProxyRefusal::UpstreamFull(_)
+            | ProxyRefusal::BusyConnection => 503,
             ProxyRefusal::UpstreamSilent => 504,
-            ProxyRefusal::Throttled(..)
+            ProxyRefusal::Throttled { .. }
             | ProxyRefusal::NoTls
             | ProxyRefusal::SentBack
             | ProxyRefusal::NoPhone => 480,
@@ -101,7 +107,7 @@ impl ProxyRefusal {
             return None;
         }
         let tag = branch::to_tag(request);
-        let response = ResponseWriter::new(request, self.status()).to_tag(&tag);
+        let response = self.with_warning(ResponseWriter::new(request, self.status()).to_tag(&tag));
         let response = match self {
             ProxyRefusal::Fault(fault) => response.reason(fault.reason),
             ProxyRefusal::ProxyRequire => {
@@ -114,12 +120,12 @@ impl ProxyRefusal {
             ProxyRefusal::NoTls => response.reason("No Way Over TLS"),
             ProxyRefusal::NotOfPeer => response.reason("Watcher Is Not Of Your Domains"),
             ProxyRefusal::UpstreamSilent => response.reason("SIP Service Does Not Answer"),
-            ProxyRefusal::Throttled(what, wait) => {
-                response.reason(what).header("Retry-After", wait.as_secs().max(1))
+            ProxyRefusal::Throttled { reason, wait, .. } => {
+                response.reason(reason).header("Retry-After", wait.as_secs().max(1))
             }
-            ProxyRefusal::Unavailable(wait) | ProxyRefusal::Overloaded(wait) => {
-                response.header("Retry-After", wait.as_secs().max(1))
-            }
+            ProxyRefusal::Unavailable(wait)
+            | ProxyRefusal::Overloaded(wait)
+            | ProxyRefusal::UpstreamFull(wait) => response.header("Retry-After", wait.as_secs().max(1)),
             ProxyRefusal::BusyConnection => response.header("Retry-After", 1).header(BUSY_CONNECTION, "yes"),
             _ => response,
         };
@@ -132,8 +138,20 @@ impl ProxyRefusal {
         if self.status() != 503 || matches!(self, ProxyRefusal::Overloaded(_)) {
             return self.response(request);
         }
+        let tag = branch::to_tag(request);
         request
             .answerable()
-            .then(|| ResponseWriter::new(request, 503).to_tag(&branch::to_tag(request)).finish())
+            .then(|| self.with_warning(ResponseWriter::new(request, 503).to_tag(&tag)).finish())
+    }
+
+    /// Names the setting whose limit has caused the refusal (RFC 3261 section 20.43).
+    fn with_warning<'a>(&self, response: ResponseWriter<'a>) -> ResponseWriter<'a> {
+        let setting = match self {
+            ProxyRefusal::Overloaded(_) => "limits.window or limits.window_bytes",
+            ProxyRefusal::UpstreamFull(_) => "limits.relayed",
+            ProxyRefusal::Throttled { setting, .. } => *setting,
+            _ => return response,
+        };
+        response.header("Warning", format!("399 vedette \"a limit is reached: {setting}\""))
     }
 }

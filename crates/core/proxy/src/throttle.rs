@@ -99,6 +99,14 @@ impl Excess {
         }
     }
 
+    pub fn setting(self) -> &'static str {
+        match self {
+            Excess::Refusals => "limits.refusals_per_second",
+            Excess::Requests => "limits.requests_per_second",
+            Excess::WrongPasswords => "limits.wrong_passwords",
+        }
+    }
+
     /// Returns the reason phrase of the 480.
     pub fn reason(self) -> &'static str {
         match self {

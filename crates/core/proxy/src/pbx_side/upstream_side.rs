@@ -217,15 +217,19 @@ impl PbxSide {
             upstream.health.asked(now);
             cx.network.note(ProxyEvent::UpstreamAsked(at));
         }
+        let wait = cx.presence.settings.timings.retry_after;
         let (queue, refusal) = match admitted {
             Ok(()) => return self.perform_failover(at, cx),
             Err(NoRoom::Total) => {
                 upstream.failures.record(now);
-                (Queue::Relayed, cx.presence.unavailable())
+                (Queue::Relayed, ProxyRefusal::UpstreamFull(wait))
             }
             Err(NoRoom::PerSource) => {
-                let wait = cx.presence.settings.timings.retry_after;
-                (Queue::RelayedOfSource, ProxyRefusal::Throttled("Too Many Unanswered Requests", wait))
+                let reason = "Too Many Unanswered Requests";
+                (
+                    Queue::RelayedOfSource,
+                    ProxyRefusal::Throttled { reason, setting: "limits.relayed_per_source", wait },
+                )
             }
         };
         full(cx.network, queue, 1);

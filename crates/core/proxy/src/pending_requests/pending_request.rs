@@ -17,6 +17,8 @@ pub(super) struct PendingRequest {
     pub request: Bytes,
     /// The request as the phone sent it, if a manager may send it on to the upstream or a phone ([`sip::control::Offer`]).
     pub original: Option<Box<Relayed>>,
+    /// The last Warning in a manager's 503, which names the limit that is reached.
+    pub warning: Option<Box<str>>,
     /// Increases from request to request, so that requests move to another manager in the order of their arrival.
     pub number: u64,
     pub due: Instant,
@@ -73,6 +75,7 @@ impl PendingRequest {
             key,
             request,
             original: None,
+            warning: None,
             number,
             due: now,
             stays_with_first: false,

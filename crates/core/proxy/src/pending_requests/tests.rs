@@ -83,7 +83,20 @@ fn the_sender_gets_503_only_when_all_managers_refused() {
     pending.refused(KEY, ManagerId(2), &all(Live), START);
     pending.handle_timeout(&all(Live), START + HALF);
 
-    assert_eq!(pending.poll_output(), Some(RequestAction::Refuse { request: request() }));
+    assert_eq!(pending.poll_output(), Some(RequestAction::Refuse { request: request(), warning: None }));
+}
+
+#[test]
+fn the_503_for_the_sender_has_the_warning_of_a_manager() {
+    let mut pending = admitted(&all(Live));
+    pending.keep_warning(KEY, "limits.pending");
+
+    order().into_iter().for_each(|manager| pending.refused(KEY, manager, &all(Live), START));
+    sent(&mut pending);
+    pending.handle_timeout(&all(Live), START + SECOND);
+
+    let warning = Some("limits.pending".into());
+    assert_eq!(pending.poll_output(), Some(RequestAction::Refuse { request: request(), warning }));
 }
 
 #[test]
@@ -99,7 +112,7 @@ fn while_one_manager_has_not_responded_the_sender_gets_no_503() {
     pending.refused(KEY, ManagerId(3), &all(Live), START + SECOND + HALF);
     pending.handle_timeout(&all(Live), START + 2 * SECOND);
 
-    assert_eq!(pending.poll_output(), Some(RequestAction::Refuse { request: request() }));
+    assert_eq!(pending.poll_output(), Some(RequestAction::Refuse { request: request(), warning: None }));
 }
 
 #[test]
@@ -112,7 +125,7 @@ fn a_503_to_an_older_branch_counts_for_its_copy_but_does_not_move_the_request() 
     assert_eq!(pending.poll_output(), None);
     pending.refused(KEY, ManagerId(3), &all(Down), START + 3 * SECOND);
 
-    assert_eq!(pending.poll_output(), Some(RequestAction::Refuse { request: request() }));
+    assert_eq!(pending.poll_output(), Some(RequestAction::Refuse { request: request(), warning: None }));
 }
 
 #[test]
@@ -170,7 +183,7 @@ fn after_three_seconds_without_a_manager_the_sender_gets_503() {
         }
     };
 
-    assert_eq!(refused, (3 * SECOND, RequestAction::Refuse { request: request() }));
+    assert_eq!(refused, (3 * SECOND, RequestAction::Refuse { request: request(), warning: None }));
     assert!(pending.is_empty());
 }
 
@@ -185,7 +198,7 @@ fn the_503_of_a_serving_manager_is_passed_on_after_half_a_second() {
     assert_eq!(pending.poll_output(), None);
     pending.handle_timeout(&alone, START + HALF);
 
-    assert_eq!(pending.poll_output(), Some(RequestAction::Refuse { request: request() }));
+    assert_eq!(pending.poll_output(), Some(RequestAction::Refuse { request: request(), warning: None }));
 }
 
 #[test]
@@ -571,7 +584,7 @@ fn a_subscribe_without_a_turn_gets_503_before_its_sender_gives_up() {
 
     pending.handle_timeout(&all(Live), START + MAX_WAIT);
 
-    assert_eq!(pending.poll_output(), Some(RequestAction::Refuse { request: request() }));
+    assert_eq!(pending.poll_output(), Some(RequestAction::Refuse { request: request(), warning: None }));
 }
 
 #[test]
@@ -706,7 +719,7 @@ fn a_request_that_has_waited_long_for_billing_gets_its_503_before_its_sender_giv
     assert_eq!(pending.poll_output(), None, "the retransmission has no response yet");
     pending.refused(KEY, ManagerId(3), &all(Live), now);
 
-    assert_eq!(pending.poll_output(), Some(RequestAction::Refuse { request: request() }));
+    assert_eq!(pending.poll_output(), Some(RequestAction::Refuse { request: request(), warning: None }));
 }
 
 fn new_key(domain: u64, site: u8, credentials: HasCredentials) -> RequestPriority {

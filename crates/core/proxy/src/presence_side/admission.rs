@@ -55,7 +55,9 @@ impl PresenceSide {
             // Spread the Retry-After. Otherwise phones that were refused together would come back together, and be refused again.
             let wait = self.settings.timings.retry_after.as_secs();
             let spread = placement::hash(request.call_id().as_bytes()) % (wait + 1);
-            let refusal = ProxyRefusal::Throttled(excess.reason(), Duration::from_secs(wait + spread));
+            let wait = Duration::from_secs(wait + spread);
+            let refusal =
+                ProxyRefusal::Throttled { reason: excess.reason(), setting: excess.setting(), wait };
             self.refuse(request, from, refusal, network);
         } else {
             network.note(ProxyEvent::Unanswered { request, cause: excess.reason() });

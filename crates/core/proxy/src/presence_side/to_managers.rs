@@ -208,7 +208,7 @@ impl PresenceSide {
         let managers = self.healths(now);
         let result = change(&mut self.pending, &managers);
         self.pending.send_queued(&managers, now);
-        let mut refused = SmallVec::<[Bytes; 1]>::new();
+        let mut refused = SmallVec::<[_; 1]>::new();
         while let Some(output) = self.pending.poll_output() {
             match output {
                 RequestAction::Send { key, manager, request, retry } => {
@@ -220,18 +220,18 @@ impl PresenceSide {
                         self.pending.unsent(key, manager, &managers, now);
                     }
                 }
-                RequestAction::Refuse { request } => refused.push(request),
+                RequestAction::Refuse { request, warning } => refused.push((request, warning)),
                 RequestAction::GaveUp { request } => self.give_up(request, network),
             }
         }
         let mut refused_own = Vec::new();
-        for request in refused {
+        for (request, warning) in refused {
             let Some(request) = self.parse(request) else { continue };
             match self.own_request_key(&request) {
                 Some(key) => refused_own.push(RefusedOwnRequest { key, method: request.method() }),
                 None => {
                     self.failures.record(&request, &self.local, now);
-                    self.refuse_forwarded(&request, network);
+                    self.refuse_forwarded(&request, warning.as_deref(), network);
                 }
             }
         }
@@ -282,7 +282,7 @@ impl PresenceSide {
 
     /// Answers 503 to a request that every manager refused. Its top Via is that of this proxy, so the response is returned like that
     /// of a manager.
-    fn refuse_forwarded(&self, request: &Message, network: &mut dyn Network) {
+    fn refuse_forwarded(&self, request: &Message, warning: Option<&str>, network: &mut dyn Network) {
         let back = match forward::return_path(request, &self.local) {
             Ok(back) => back,
             Err(reason) => return network.note(ProxyEvent::Dropped(reason)),
@@ -293,7 +293,11 @@ impl PresenceSide {
         let Some(response) = response.and_then(|bytes| self.parse(bytes)) else { return };
         network.note(ProxyEvent::Answered(refusal.status()));
         network.note(ProxyEvent::Responded { key: back.key, status: refusal.status() });
-        self.respond(&back.to, forward::without_via(&response), network);
+        let mut edit = Edit::new(&response).pop_via();
+        if let Some(warning) = warning {
+            edit = edit.append("Warning", warning);
+        }
+        self.respond(&back.to, edit.finish(), network);
         network.note(ProxyEvent::Completed(&back.to));
     }
 }
