@@ -1,4 +1,4 @@
-# 100,000 extensions; docs/sizing.md has the assumptions. Add your own values with a second -f.
+# 100,000 extensions, of which 20,000 may start at once; docs/sizing.md has the assumptions. Add your own values with a second -f.
 # The provider's day of scripts/load runs with the settings in `config`.
 config:
   manager:
@@ -6,7 +6,7 @@ config:
 managers:
   replicas: 3
   persistence: {size: 20Gi}
-  resources: {requests: {cpu: "2", memory: 2Gi}, limits: {memory: 2Gi}}
+  resources: {requests: {cpu: "1", memory: 2Gi}, limits: {memory: 2Gi}}
 dispatchers:
   replicas: 2
   resources: {requests: {cpu: "1", memory: 1Gi}, limits: {memory: 1Gi}}
