@@ -194,6 +194,8 @@ pub(crate) struct EntryId {
     pub place: u16,
     /// An earlier decision holds, so no lamp waits for the answer.
     pub is_decided: bool,
+    /// The hash of the watcher's domain, whose turn the answer ends.
+    pub domain: u64,
 }
 
 impl Pending {

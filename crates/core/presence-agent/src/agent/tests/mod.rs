@@ -3,6 +3,7 @@
 mod authorisation;
 mod flows;
 mod limits;
+mod list_turns;
 mod log_in;
 mod maintenance;
 mod marks;

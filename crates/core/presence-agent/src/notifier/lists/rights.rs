@@ -5,9 +5,10 @@
 //! knows who watches a presentity through a list, and the next owner continues without billing.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::time::Duration;
 
-use limits::GrowingPause;
+use limits::{DomainTurns, GrowingPause};
 use placement::PresentityKey;
 use prost::Message as _;
 use proto::v1;
@@ -46,18 +47,36 @@ pub(super) struct Progress {
     is_recording: bool,
 }
 
-/// The lists with questions to ask, in their order.
+/// The lists with questions to ask.
+///
+/// The adapter lets repeated questions wait in the background, and a takeover repeats those of thousands of lists. So the questions for
+/// which a lamp waits have turns of their own.
 #[derive(Debug, Default)]
 pub(super) struct Turns {
-    lists: BTreeMap<Turn, SubscriptionId>,
+    undecided: Lane,
+    repeated: Lane,
     taken: u64,
-    open: usize,
 }
 
-/// Whether the next question repeats one that was answered, which is less urgent; and a serial number.
-type Turn = (bool, u64);
+/// The domains of the watchers take turns, and within a domain the oldest list goes first.
+#[derive(Debug, Default)]
+struct Lane {
+    /// By the domain and the number of their [`Turn`]. No inner map is empty.
+    lists: BTreeMap<u64, BTreeMap<u64, SubscriptionId>>,
+    open: DomainTurns,
+}
 
-/// Open questions about entries in one group, so that billing has room for the requests of phones.
+/// The place of a list in [`Turns`].
+#[derive(Clone, Copy, Debug, PartialEq)]
+struct Turn {
+    /// The next question repeats a question that was answered.
+    repeats: bool,
+    /// The hash of the watcher's domain.
+    domain: u64,
+    number: u64,
+}
+
+/// The open questions of one domain in a lane, so that billing has room for the requests of phones.
 const MAX_OPEN: usize = 32;
 /// The pauses after billing did not answer.
 const PAUSES: GrowingPause = GrowingPause::new(Duration::from_millis(500), Duration::from_secs(16));
@@ -101,8 +120,8 @@ impl Lists {
     }
 
     pub fn handle_authorisation(&mut self, cx: &mut Context<'_>, entry: EntryId, answer: &Authorisation) {
-        let EntryId { list: id, generation, place, .. } = entry;
-        self.turns.open -= 1;
+        let EntryId { list: id, generation, place, is_decided, domain } = entry;
+        self.turns.lane(is_decided).open.end(domain);
         if let Some(list) = self.lists.get_mut(&id).filter(|list| list.generation == generation) {
             list.rights.open -= 1;
             log_subscription!(
@@ -165,19 +184,17 @@ impl Lists {
             list.rights.retry_at.take_if(|at| *at <= cx.now.monotonic);
             self.turns.update(id, list);
         }
-        while let Some((&turn, &next)) =
-            self.turns.lists.first_key_value().filter(|_| self.turns.open < MAX_OPEN)
-        {
+        while let Some((turn, next)) = self.turns.next() {
             if self.lists.get(&next).is_some_and(|list| list.rights.turn == Some(turn)) {
-                self.ask_next(cx, next);
+                self.ask_next(cx, next, turn.domain);
             } else {
-                self.turns.lists.remove(&turn);
+                self.turns.remove(turn);
             }
         }
         self.record(cx, id);
     }
 
-    fn ask_next(&mut self, cx: &mut Context<'_>, id: SubscriptionId) {
+    fn ask_next(&mut self, cx: &mut Context<'_>, id: SubscriptionId, domain: u64) {
         let Some(list) = self.lists.get_mut(&id) else { return };
         let place = list.rights.unasked.pop_front();
         self.turns.update(id, list);
@@ -199,11 +216,11 @@ impl Lists {
             key.as_str(),
             key.domain(),
         );
-        let entry =
-            EntryId { list: id, generation: list.generation, place, is_decided: watch.decision.is_some() };
+        let is_decided = watch.decision.is_some();
+        let entry = EntryId { list: id, generation: list.generation, place, is_decided, domain };
         cx.outbox.authorise(AuthorisationPurpose::ListEntry(entry), question);
         list.rights.open += 1;
-        self.turns.open += 1;
+        self.turns.lane(is_decided).open.begin(domain);
     }
 
     fn decide(&mut self, id: SubscriptionId, place: Place, decision: Decision) {
@@ -282,11 +299,39 @@ impl Turns {
     fn update(&mut self, id: SubscriptionId, list: &mut List) {
         let next = list.rights.unasked.front().filter(|_| list.rights.retry_at.is_none());
         let repeats = next.map(|place| list.watches[usize::from(*place)].decision.is_some());
-        if repeats != list.rights.turn.map(|(repeats, _)| repeats) {
-            list.rights.turn.map(|turn| self.lists.remove(&turn));
-            self.taken += 1;
-            list.rights.turn = repeats.map(|repeats| (repeats, self.taken));
-            self.lists.extend(list.rights.turn.map(|turn| (turn, id)));
+        if repeats == list.rights.turn.map(|turn| turn.repeats) {
+            return;
         }
+        if let Some(earlier) = list.rights.turn.take() {
+            self.remove(earlier);
+        }
+        let Some(repeats) = repeats else { return };
+        self.taken += 1;
+        let domain = placement::hash(catalogue::domain_of(list.subscription.dialog.watcher()).as_bytes());
+        let turn = Turn { repeats, domain, number: self.taken };
+        self.lane(repeats).lists.entry(domain).or_default().insert(turn.number, id);
+        list.rights.turn = Some(turn);
+    }
+
+    /// Returns the list that may ask next.
+    fn next(&mut self) -> Option<(Turn, SubscriptionId)> {
+        [false, true].into_iter().find_map(|repeats| {
+            let lane = self.lane(repeats);
+            let domain = lane.open.next(&lane.lists, MAX_OPEN)?;
+            let (&number, &id) = lane.lists.get(&domain)?.first_key_value()?;
+            Some((Turn { repeats, domain, number }, id))
+        })
+    }
+
+    fn remove(&mut self, turn: Turn) {
+        let Entry::Occupied(mut of_domain) = self.lane(turn.repeats).lists.entry(turn.domain) else { return };
+        of_domain.get_mut().remove(&turn.number);
+        if of_domain.get().is_empty() {
+            of_domain.remove();
+        }
+    }
+
+    fn lane(&mut self, repeats: bool) -> &mut Lane {
+        if repeats { &mut self.repeated } else { &mut self.undecided }
     }
 }
