@@ -6,6 +6,7 @@ use sip::Instant;
 use crate::api::{ApiReply, ApiTicket, Cause};
 use crate::context::Context;
 use crate::requests::intent::Intent;
+use crate::requests::responses::Refusal;
 use crate::shard::Bound;
 
 /// Where this replica stands, and whether it serves.
@@ -80,18 +81,18 @@ impl Context<'_> {
         self.status.unavailable_reason(self.has_given_up_catalogue && self.lacks_catalogue())
     }
 
-    /// Returns whether one more request may wait.
-    pub fn accepts_requests(&mut self) -> bool {
-        let has_room = self.outbox.pending.requests() < self.config.limits.pending;
-        if !has_room {
+    /// Refuses a request unless one more may wait.
+    pub fn admit_request(&mut self) -> Result<(), Refusal> {
+        if self.outbox.pending.requests() >= self.config.limits.pending {
             self.outbox.note_full(Bound::Pending);
+            return Err(Refusal::Full(Bound::Pending));
         }
-        has_room && self.is_serving()
+        if self.is_serving() { Ok(()) } else { Err(Refusal::Unavailable) }
     }
 
     /// Returns whether a request of the API may wait. Otherwise replies with the cause.
     pub fn admit_api(&mut self, ticket: ApiTicket) -> bool {
-        let is_admitted = self.accepts_requests();
+        let is_admitted = self.admit_request().is_ok();
         if !is_admitted {
             self.outbox.reply(ticket, self.api_refusal());
         }

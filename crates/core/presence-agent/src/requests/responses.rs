@@ -81,6 +81,8 @@ pub(crate) enum Refusal {
     Command(CommandRefusal),
     /// Certainly not stored; the client may try again.
     Unavailable,
+    /// As `Unavailable`, because a limit of this manager is reached.
+    Full(Bound),
     /// This manager has too little memory or disk for new state.
     Short(Bound),
     /// The dispatcher signed its flow with a secret that this manager does not accept. NOTIFYs would not reach the
@@ -135,11 +137,38 @@ impl Refusal {
             Refusal::TooMuch { .. } => (480, Some("Too Many Requests Of This Account")),
             Refusal::NoSuchDigit => (484, Some("No Such Status Digit")),
             Refusal::Command(refusal) => refusal_status(refusal),
-            Refusal::Unavailable => (503, None),
+            Refusal::Unavailable | Refusal::Full(_) => (503, None),
             Refusal::Short(Bound::Disk) => (503, Some("Manager Is Short Of Disk Space")),
             Refusal::Short(_) => (503, Some("Manager Is Short Of Memory")),
             Refusal::UnknownSecret => (503, Some("Dispatcher Has Another Secret")),
             Refusal::NotServing(reason) => (503, Some(reason)),
+        }
+    }
+
+    /// Returns whether another copy of the request could be accepted a moment later.
+    pub fn is_momentary(&self) -> bool {
+        matches!(self, Refusal::Unavailable | Refusal::Full(_))
+    }
+
+    /// Returns the setting whose limit has caused the refusal.
+    fn setting(&self) -> Option<&'static str> {
+        let bound = match self {
+            Refusal::TooMuch { bound, .. } | Refusal::Full(bound) | Refusal::Short(bound) => bound,
+            Refusal::Command(CommandRefusal::QuotaUsedUp(_)) => {
+                return Some("the account's max_subscriptions, or limits.subscriptions_per_account");
+            }
+            _ => return None,
+        };
+        match bound {
+            Bound::Calls => Some("limits.calls"),
+            Bound::Disk => Some("limits.free_disk_percent"),
+            Bound::Memory => Some("limits.memory_percent"),
+            Bound::Pending => Some("limits.pending"),
+            Bound::RequestsPerAccount => Some("limits.account_requests_per_second"),
+            Bound::ServerTransactions => Some("limits.server_transactions"),
+            Bound::SubscriptionsPerSource => Some("limits.subscriptions_per_source"),
+            Bound::WrongPasswords => Some("limits.wrong_passwords"),
+            _ => None,
         }
     }
 
@@ -192,6 +221,9 @@ pub(crate) fn refused(request: &Message, to_tag: &str, refusal: &Refusal) -> Byt
     if let Some(reason) = reason {
         response = response.reason(reason);
     }
+    if let Some(setting) = refusal.setting() {
+        response = response.header("Warning", warning(&format!("a limit is reached: {setting}")));
+    }
     let response = match refusal {
         Refusal::Challenge(challenges) => {
             challenges.iter().fold(response, |response, value| response.header("WWW-Authenticate", value))
@@ -207,12 +239,13 @@ pub(crate) fn refused(request: &Message, to_tag: &str, refusal: &Refusal) -> Byt
         Refusal::UnsupportedEncoding => response.header("Accept-Encoding", "identity"),
         Refusal::BadBody(why) | Refusal::IntricateBody(why) => response.header("Warning", warning(why)),
         Refusal::ListTooLong { count, max } => {
-            let why = format!("the list has {count} entries; this server accepts {max}");
+            let why =
+                format!("the list has {count} entries; this server accepts {max} (limits.list_entries)");
             response.header("Warning", warning(&why))
         }
         Refusal::NoCalls(why) => response.header("Warning", warning(why)),
         Refusal::BadAddress(bad) => response.header("Warning", warning(&bad.to_string())),
-        Refusal::Unavailable | Refusal::UnknownSecret | Refusal::NotServing(_) => {
+        Refusal::Unavailable | Refusal::Full(_) | Refusal::UnknownSecret | Refusal::NotServing(_) => {
             response.header("Retry-After", RETRY_AFTER)
         }
         Refusal::Command(

@@ -137,8 +137,8 @@ impl Server<'_> {
             Received::Full if cx.outbox.pending.has_copy(key, cx.now.monotonic) => {}
             Received::Full => {
                 cx.outbox.note_full(Bound::ServerTransactions);
-                let bytes =
-                    responses::refused(&request, &cx.keys.tags.response_tag(key), &Refusal::Unavailable);
+                let refusal = Refusal::Full(Bound::ServerTransactions);
+                let bytes = responses::refused(&request, &cx.keys.tags.response_tag(key), &refusal);
                 cx.outbox.push(AgentOutput::Respond { link, bytes });
             }
         }

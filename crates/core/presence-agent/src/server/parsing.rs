@@ -42,14 +42,12 @@ impl Server<'_> {
             }
             Method::Invite if self.calls.is_full() => {
                 cx.outbox.note_full(Bound::Calls);
-                return Err(Refusal::Unavailable);
+                return Err(Refusal::Full(Bound::Calls));
             }
             Method::Invite | Method::Message => {}
             _ => return Err(Refusal::UnknownMethod),
         }
-        if !cx.accepts_requests() {
-            return Err(Refusal::Unavailable);
-        }
+        cx.admit_request()?;
         Ok(Some(match request.method() {
             Method::Publish | Method::Notify => {
                 let publish = PublishRequest::parse(request, cx.env)?;

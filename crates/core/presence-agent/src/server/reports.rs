@@ -99,9 +99,7 @@ fn parse_report(
     if !OwnRequests::new(&cx.config.secret).verify(request, Signed::Report) {
         return Err(Refusal::UnknownSecret);
     }
-    if !cx.accepts_requests() {
-        return Err(Refusal::Unavailable);
-    }
+    cx.admit_request()?;
     if request.method() == Method::Register {
         if BindingFinding::of(request).is_some_and(|finding| !bindings::is_wanted(cx, finding)) {
             return Err(Refusal::UnknownTransaction);

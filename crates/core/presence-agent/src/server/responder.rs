@@ -95,7 +95,7 @@ impl Responder {
     pub fn refuse(&mut self, cx: &mut Context<'_>, mut client: ClientRequest, refusal: &Refusal) {
         // Keep a 503 as for UDP, whatever transport the phone uses. The dispatcher may have sent another copy after a time-out, and that
         // copy must not be committed after the phone has got the 503.
-        if *refusal == Refusal::Unavailable {
+        if refusal.is_momentary() {
             client.reliable = false;
         }
         note_bound(cx, refusal);
@@ -118,7 +118,7 @@ impl Responder {
         );
         // Another copy of the request must get the same 503. If it were processed, the phone could get the 503 for a
         // request that is committed later.
-        if *refusal == Refusal::Unavailable {
+        if refusal.is_momentary() {
             return self.refuse(cx, client, refusal);
         }
         note_bound(cx, refusal);

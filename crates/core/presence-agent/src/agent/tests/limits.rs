@@ -25,6 +25,19 @@ fn a_reload_changes_quotas_but_not_the_sizes_of_tables() {
 }
 
 #[test]
+fn the_refusal_at_a_limit_names_the_setting() {
+    let mut manager = Manager::start(config(true), None);
+    manager.agent.env.config.limits.pending = 0;
+
+    let status = manager.request("SUBSCRIBE sip:bob@lab.test", "", "");
+
+    assert_eq!(
+        (status, manager.header("Warning")),
+        (503, "399 vedette \"a limit is reached: limits.pending\"")
+    );
+}
+
+#[test]
 fn a_subscribe_whose_quota_was_counted_before_a_split_is_proposed_again_and_accepted() {
     let subscribe = |moving_slot| {
         let mut manager = Manager::start(config(false), None);
