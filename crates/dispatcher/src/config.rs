@@ -279,7 +279,7 @@ impl Default for SocketLimits {
             partial_messages: 64 << 20,
             udp_queue: 4 << 20,
             source_addresses: 1 << 18,
-            connections: 100_000,
+            connections: 200_000,
             connections_per_source: 10_000,
             reserved_descriptors: 256,
             inner_connections: 64,
