@@ -18,7 +18,8 @@ answers a second. Between quiet minutes come the events:
   roll        each manager is restarted in turn
 
 FOLDER gets day.md, day.json, day.svg, the figures of each second in series.jsonl, the logs, and the metrics after each phase.
-Exit status: 0 no target is missed, 1 a target is missed, 2 the day has no figures.
+An event that does not end within three minutes ends the day, as Ctrl-C does. The figures until then are written.
+Exit status: 0 no target is missed, 1 a target is missed or the day has ended early, 2 the day has no figures.
 """
 
 import argparse
@@ -56,7 +57,7 @@ POWER_SECONDS = 10
 # Each phone restarts once in this time. Without these new keys, a burst could lock out all other customers unnoticed.
 RESTART_EVERY_SECONDS = 24 * 3600
 # In seconds, for an event or a step of the preparation.
-MAX_WAIT = 300
+MAX_WAIT = 180
 # What each phone does. One phone in a hundred also publishes each minute, because an entity-tag shows the loss of every single write.
 HABITS = [
     *(f"--lamps={KEYS}", "--list-percent=50", "--expires=3600", "--register-every=1800", "--subscribe-every=1800", "--refresh-together"),
@@ -151,6 +152,11 @@ class Provider:
         return billing
 
     async def play(self) -> None:
+        # The processes have sessions of their own, so they would outlive a script that a signal ends.
+        day = asyncio.current_task()
+        assert day
+        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+            asyncio.get_running_loop().add_signal_handler(number, day.cancel)
         await self.measure_idle()
         tasks = [asyncio.create_task(self.sample())]
         try:
@@ -159,6 +165,8 @@ class Provider:
             await self.line("ready", timeout=math.inf)
             await self.billing.tell(f"rate {self.rate}")
             tasks.append(asyncio.create_task(self.restart_single_phones()))
+            # The snapshot after the preparation is no part of the day.
+            await self.wait(0.25)
             await self.phase("quiet", "quiet", lambda: self.wait(2), pause=0)
             for name in self.options.events:
                 title, event = EVENTS[name]
@@ -196,6 +204,7 @@ class Provider:
             names = [name for name in after if role_of(name) == role]
             cores = sum(after[name]["cpu_s"] - before[name]["cpu_s"] for name in names) / seconds
             self.record.idle[role] = {"cores": cores / len(names), "mib": sum(after[name]["mib"] for name in names) / len(names)}
+        self.note("idle", roles=self.record.idle)
 
     async def prepare(self) -> None:
         """Lets billing add the customers, and starts the phones. Billing's rate has no limit meanwhile."""
@@ -217,22 +226,21 @@ class Provider:
         share_priority(self.generator.pid)
 
     async def phase(self, name: str, title: str, event: Callable[[], Awaitable[str | None]], pause: float) -> None:
-        """Plays an event and a pause of some minutes. The day goes on after an event that fails, and misses its targets."""
+        """Plays an event and a pause of some minutes. A failure ends the day, because later events would only measure its effects."""
         progress(f"{name}: begins")
         phase = Phase(name, title, time.time())
         try:
             phase.note = await event() or ""
-        except Failure as failure:
-            phase.note, phase.has_failed = str(failure), True
-        phase.done = time.time()
-        await self.wait(pause)
-        self.expect_phones()
-        if not phase.has_failed and name != "end":
+            phase.done = time.time()
+            await self.wait(pause)
+            self.expect_phones()
             self.command("together")
-        await self.keep_metrics(name)
-        phase.end = time.time()
-        self.record.phases.append(phase)
-        self.note("phase", **vars(phase))
+        finally:
+            await self.keep_metrics(name)
+            phase.end = time.time()
+            phase.done = phase.done or phase.end
+            self.record.phases.append(phase)
+            self.note("phase", **vars(phase))
         progress(f"{name}: {phase.done - phase.begin:.0f} s. {phase.note}")
 
     async def audit(self) -> None:
@@ -310,7 +318,7 @@ class Provider:
         start = time.monotonic()
         for name in ["manager-4", "manager-5"]:
             await self.start(name)
-        await self.wait_until_well()
+            await self.wait_until_well()
         return f"five managers serve after {time.monotonic() - start:.0f} s"
 
     async def roll(self) -> str:
@@ -357,7 +365,7 @@ class Provider:
             expect(not findings, f"the cluster is not well: {', '.join(finding['kind'] for finding in findings)}")
 
         start = time.monotonic()
-        await eventually(is_well, timeout=MAX_WAIT / 2, pause=1)
+        await eventually(is_well, timeout=MAX_WAIT, pause=1)
         return time.monotonic() - start
 
     async def start(self, *names: str) -> None:
@@ -418,8 +426,7 @@ class Provider:
 
     def expect_phones(self) -> None:
         assert self.generator and self.generator.stdout
-        if self.generator.stdout.at_eof():
-            raise NoFigures("vedette-load has ended")
+        expect(not self.generator.stdout.at_eof(), "vedette-load has ended")
 
     async def follow_phones(self) -> None:
         assert self.generator and self.generator.stdout
@@ -444,18 +451,17 @@ class Provider:
     async def keep_metrics(self, phase: str) -> None:
         folder = self.folder / "metrics"
         folder.mkdir(exist_ok=True)
-        for name, path in [("http-1", "/v1/status"), *((name, "/metrics") for name in self.cluster.running)]:
+
+        async def keep(name: str, path: str) -> None:
             with contextlib.suppress(Failure):
                 (folder / f"{phase}.{name}.{Path(path).name}").write_bytes(await self.cluster.request(name, "GET", path))
+
+        await asyncio.gather(keep("http-1", "/v1/status"), *(keep(name, "/metrics") for name in self.cluster.running))
 
     def note(self, kind: str, **fields: Any) -> None:
         line = {"kind": kind, "time": time.time()} | fields
         self.record.lines[kind].append(line)
         self.series.write(json.dumps(line, separators=(",", ":")) + "\n")
-
-
-class NoFigures(Exception):
-    """The day cannot go on."""
 
 
 EVENTS: dict[str, tuple[str, Callable[[Provider], Awaitable[str]]]] = {
@@ -505,17 +511,17 @@ def main() -> int:
     smaller = json.loads(options.beside.read_text()) if options.beside else None
     options.folder.mkdir(parents=True)
     os.environ.update(sizes.environment(100_000) | dict(os.environ))
-    # The processes have sessions of their own, so they would outlive this script.
-    signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))
     provider = Provider(options)
     try:
         asyncio.run(provider.play())
-    except (Failure, NoFigures, KeyboardInterrupt) as failure:
-        progress(f"the day has no figures: {str(failure) or 'interrupted'}; the logs are in {options.folder}")
-        return 2
+    except (Failure, asyncio.CancelledError) as failure:
+        provider.record.failure = str(failure) or "interrupted"
+        progress(f"the day ends early: {provider.record.failure}; the logs are in {options.folder}")
     finally:
         for data in options.folder.glob("manager-?/"):
             shutil.rmtree(data)
+    if not provider.record.phases:
+        return 2
 
     summary = summarise(provider.record, smaller)
     (options.folder / "day.json").write_text(json.dumps(summary, indent=1) + "\n")
@@ -523,7 +529,7 @@ def main() -> int:
     (options.folder / "day.md").write_text(as_text(summary))
     print(as_text(summary), end="")
     deciding = [row for row in summary["rows"] if row["target"] == 0 or not options.only_losses]
-    return 1 if any(row["is_met"] is False for row in deciding) else 0
+    return 1 if summary["failure"] or any(row["is_met"] is False for row in deciding) else 0
 
 
 if __name__ == "__main__":

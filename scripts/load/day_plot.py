@@ -4,8 +4,8 @@ import math
 from html import escape
 from typing import Any
 
-WIDTH, HEIGHT = 960, 440
-LEFT, RIGHT, TOP, BOTTOM = 64, WIDTH - 16, 120, HEIGHT - 64
+WIDTH, HEIGHT = 960, 500
+LEFT, RIGHT, TOP, BOTTOM = 64, WIDTH - 24, 172, HEIGHT - 64
 # The ends of the logarithmic axis, in milliseconds.
 LOWEST, HIGHEST = 1, 40_000
 TICKS = {1: "1 ms", 10: "10 ms", 100: "100 ms", 1000: "1 s", 10_000: "10 s"}
@@ -15,7 +15,7 @@ LINES = [
     ("own_p99_ms", "#e08a1e", "the customer of the event, p99"),
     ("p99_ms", "#1f5fae", "all other customers, p99 of each second"),
 ]
-LABEL_ROWS = 4
+LABEL_ROWS = 8
 # In pixels, a little above the mean of the font.
 LETTER_WIDTH = 6.6
 
@@ -46,7 +46,7 @@ def events(phases: list[Any], length: float) -> list[str]:
     parts = []
     for index, phase in enumerate(phase for phase in phases if phase["title"] != "quiet"):
         left, right = x_of(phase["from_s"], length), x_of(phase["to_s"], length)
-        top = TOP - 18 * (LABEL_ROWS - index % LABEL_ROWS) - 6
+        top = TOP - 16 * (LABEL_ROWS - index % LABEL_ROWS) - 6
         parts.append(f'<rect x="{left:.1f}" y="{TOP}" width="{right - left:.1f}" height="{BOTTOM - TOP}" fill="#eef2f7"/>')
         parts.append(f'<path d="M{left:.1f} {top}V{BOTTOM}" stroke="#9aa7b8"/>')
         parts.append(text(min(left + 4, WIDTH - LETTER_WIDTH * len(phase["title"])), top + 11, phase["title"]))

@@ -1,5 +1,6 @@
 """The figures of a provider's day: from the lines of the generator and the usage of the processes to the rows with their targets."""
 
+import bisect
 import itertools
 import math
 from collections import Counter, defaultdict
@@ -24,7 +25,6 @@ class Phase:
     done: float = 0
     end: float = 0
     note: str = ""
-    has_failed: bool = False
 
 
 @dataclass
@@ -36,6 +36,8 @@ class Record:
     phases: list[Phase] = field(default_factory=list)
     # The seconds from each restart of a manager until it was ready.
     restarts: list[float] = field(default_factory=list)
+    # Why the day has ended early.
+    failure: str = ""
     # The lines of series.jsonl, by kind.
     lines: defaultdict[str, list[Any]] = field(default_factory=lambda: defaultdict(list))
 
@@ -49,6 +51,12 @@ class Record:
     def between(self, kind: str, begin: float, end: float) -> list[Any]:
         return [line for line in self.lines[kind] if begin < line["time"] <= end]
 
+    def around(self, kind: str, begin: float, end: float) -> list[Any]:
+        """Returns the lines of a time with one more line at each end, so that a counter has a growth even in a short time."""
+        lines = self.lines[kind]
+        first, last = (bisect.bisect(lines, time, key=lambda line: line["time"]) for time in (begin, end))
+        return lines[max(0, min(first - 1, len(lines) - 2)) : max(2, last + 1)]
+
 
 def summarise(record: Record, smaller: Any) -> dict[str, Any]:
     """Returns the content of day.json. `smaller` is that of a smaller day, or None."""
@@ -56,19 +64,20 @@ def summarise(record: Record, smaller: Any) -> dict[str, Any]:
     # The last phase also gets the requests that were in progress at its end.
     ends = [phase.begin for phase in record.phases[1:]] + [math.inf]
     phases = [figures_of(record, phase, until) for phase, until in zip(record.phases, ends, strict=True)]
-    ready, setup = record.lines["ready"][0], record.lines["setup"]
+    ready, setup, audit = record.lines["ready"][0], record.lines["setup"], record.lines["audit"]
     summary: dict[str, Any] = {
         "version": record.version,
+        "failure": record.failure,
         "size": record.size | {"keys": ready["keys"], "subscriptions": ready["subscriptions"], "minutes": round((end - begin) / 60, 1)},
         "phases": phases,
         "cost": cost_of(record),
         "setup": {line["step"]: {"seconds": round(line["seconds"], 1), "losses": line["others"]["losses"]} for line in setup},
-        "audit": {"requests": record.lines["audit"][0]["requests"], "losses": record.lines["audit"][0]["others"]["losses"]},
-        "wrong_lamps": record.lines["end"][0]["examples"],
+        "audit": {"requests": sum(line["requests"] for line in audit), "losses": dict(losses_of(audit, "others"))},
+        "wrong_lamps": [example for line in record.lines["end"] for example in line["examples"]],
         "series": [point_of(second, begin) for second in record.between("second", begin, end)],
     }
     summary["rows"] = rows_of(record, summary, smaller)
-    summary["is_met"] = all(row["is_met"] is not False for row in summary["rows"])
+    summary["is_met"] = not record.failure and all(row["is_met"] is not False for row in summary["rows"])
     return summary
 
 
@@ -76,8 +85,13 @@ def rows_of(record: Record, summary: dict[str, Any], smaller: Any) -> list[dict[
     phases = summary["phases"]
     quiet = [phase for phase in phases if phase["name"] in ("quiet", "end")]
     events = [phase for phase in phases if phase not in quiet]
+    power = [phase for phase in phases if phase["name"] == "power"]
     lines = record.lines["second"]
     all_losses = losses_of(lines, "others") + losses_of(lines, "apart") + losses_of(record.lines["audit"], "others")
+    after_503 = sum(line[whose]["lost_publications_after_503"] for line in lines for whose in ("others", "apart"))
+    after_503 += sum(line["others"]["lost_publications_after_503"] for line in record.lines["audit"])
+    lost = sum(all_losses[name] for name in LOST_WRITES) - after_503
+    wrong_lamps = next((line["wrong_lamps"] for line in record.lines["end"]), None)
     usages = (item for line in record.lines["usage"] for item in line["processes"].items())
     peak = max(usage["peak_mib"] for name, usage in usages if role_of(name) == "manager")
 
@@ -94,13 +108,15 @@ def rows_of(record: Record, summary: dict[str, Any], smaller: Any) -> list[dict[
         return float(round(max(summary["cost"][name] / smaller["cost"][name] / factor for name in names), 2))
 
     rows: list[tuple[str, str, float | None, float, str]] = [
-        ("lost_writes", "acknowledged writes lost", sum(all_losses[name] for name in LOST_WRITES), 0, ""),
-        ("wrong_lamps", "lamps wrong at the end", record.lines["end"][0]["wrong_lamps"], 0, ""),
+        # Only the refreshes after the day prove that no write is lost.
+        ("lost_writes", "acknowledged writes lost", lost if lost or record.lines["audit"] else None, 0, ""),
+        ("doubtful_writes", "writes lost, or stored although they were answered 503", after_503, 0, ""),
+        ("wrong_lamps", "lamps wrong at the end", wrong_lamps, 0, ""),
         ("refused", "requests of other customers refused, but for new keys while billing is down", sum(map(refusals_in, phases)), 0, ""),
-        ("failed_events", "events that did not come to their end", sum(phase.has_failed for phase in record.phases), 0, ""),
+        ("early_end", "days that ended early, because an event did not come to its end", int(bool(record.failure)), 0, ""),
         ("quiet_p99", "other customers' lamps, p99 in quiet minutes", highest("p99_ms", quiet), 50, "ms"),
-        ("power_p99", "the same during the power return", highest("p99_ms", [it for it in events if it["name"] == "power"]), 500, "ms"),
-        ("longest_wait", "their longest wait in an event", highest("max_ms", events), 2000, "ms"),
+        ("power_p99", "other customers' lamps, p99 during the power return", highest("p99_ms", power), 500, "ms"),
+        ("longest_wait", "other customers' lamps, the longest wait in an event", highest("max_ms", events), 2000, "ms"),
         ("cpu_ratio", "CPU time for an extension, beside the smaller day", ratio("quiet_cores", "day_cores"), 1.1, ""),
         ("memory_ratio", "memory for an extension, beside the smaller day", ratio("quiet_mib", "peak_mib"), 1.1, ""),
         ("manager_peak", "a manager's memory at its peak", round(peak), 1229, "MiB"),
@@ -125,11 +141,11 @@ def figures_of(record: Record, phase: Phase, until: float) -> dict[str, Any]:
     # A wait belongs to the phase in which it began.
     later = record.between("second", phase.begin, until + 2 * PATIENCE_SECONDS + 1)
     waits, event_waits = (waits_of(later, "others", phase.begin, end) for end in (until, phase.done))
-    usages = record.between("usage", phase.begin - 1, phase.done + 1)
+    usages = record.around("usage", phase.begin, phase.done)
     length = usages[-1]["time"] - usages[0]["time"]
     cores = sum(cpu_by_role(usages, "processes").values()) / length
     tools = sum(cpu_by_role(usages, "tools").values()) / length
-    generator = record.between("second", phase.begin - 1, phase.done + 1)
+    generator = record.around("second", phase.begin, phase.done)
     generator_cores = growth(generator, "generator_cpu_s") / growth(generator, "time")
     machine = [line["machine"] for line in usages]
     all_cores = (growth(machine, "cpu_s") + growth(machine, "steal_s")) / length
@@ -169,7 +185,7 @@ def cost_of(record: Record) -> dict[str, Any]:
         return float(round(sum(usage["mib"] for usage in line["processes"].values()) - idle(line, "mib")))
 
     first = record.phases[0]
-    quiet, day = (record.between("usage", first.begin - 1, end) for end in (first.done + 1, record.phases[-1].end))
+    quiet, day = (record.around("usage", first.begin, end) for end in (first.done, record.phases[-1].end))
     return {
         "quiet_cores": cores(quiet),
         "day_cores": cores(day),
@@ -236,6 +252,7 @@ def as_text(summary: dict[str, Any]) -> str:
     lines = [
         f"{summary['version']}: {size['customers']:,} customers, {size['extensions']:,} extensions, {size['keys']:,} keys in "
         f"{size['subscriptions']:,} subscriptions, {size['calls_per_hour']:g} calls an extension and hour, {size['minutes']} minutes.",
+        *([f"The day has ended early: {summary['failure']}."] if summary["failure"] else []),
         "",
         "| figure | measured | target | |\n|---|---|---|---|",
     ]

@@ -342,7 +342,10 @@ impl Phones {
             }
             Subject::Registration(id) | Subject::Publication(id) => {
                 let is_lost = self.phones[id.0].has_lost_publication(response);
-                self.tally_of(job.subject()).lost_publications += u64::from(is_lost);
+                let was_refused = self.phones[id.0].was_refused();
+                let tally = self.tally_of(job.subject());
+                tally.lost_publications += u64::from(is_lost);
+                tally.lost_publications_after_503 += u64::from(is_lost && was_refused);
                 self.phones[id.0].handle_response(response)
             }
             Subject::Call(_) => {}

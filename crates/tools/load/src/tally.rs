@@ -23,6 +23,8 @@ pub struct Tally {
     /// Subscriptions that the server has ended.
     pub terminated_subscriptions: u64,
     pub lost_publications: u64,
+    /// Those of `lost_publications` that may mean a stored PUBLISH with the answer 503, and no lost write.
+    pub lost_publications_after_503: u64,
     pub malformed_messages: u64,
     pub challenges: u64,
     pub retransmitted_requests: u64,

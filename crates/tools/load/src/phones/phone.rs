@@ -23,6 +23,8 @@ pub struct Phone {
     entity_tag: Option<String>,
     /// The PUBLISHes with that entity-tag whose result is not known.
     undecided: u32,
+    /// Whether a PUBLISH with that entity-tag was answered 503.
+    was_refused: bool,
     /// The serial number of the last status.
     statuses: u32,
     call: Option<Call>,
@@ -66,6 +68,7 @@ impl Phone {
             publication,
             entity_tag,
             undecided: 0,
+            was_refused: false,
             statuses: 0,
             call,
             calls: 0,
@@ -170,6 +173,11 @@ impl Phone {
         response.status() == Some(412) && self.undecided == 1
     }
 
+    /// Returns whether a PUBLISH has been answered 503 since the last 200. If the server has stored it, that explains a 412 too.
+    pub fn was_refused(&self) -> bool {
+        self.was_refused
+    }
+
     /// Handles the final response to a REGISTER or PUBLISH.
     pub fn handle_response(&mut self, response: &Message) {
         if response.method() == Method::Register {
@@ -179,10 +187,15 @@ impl Phone {
             // After 412 the next PUBLISH is an initial one (RFC 3903 section 5).
             match response.status() {
                 Some(200..300 | 412) => {
-                    (self.entity_tag, self.undecided) = (response.text(Name::SipEtag).map(str::to_owned), 0)
+                    self.entity_tag = response.text(Name::SipEtag).map(str::to_owned);
+                    self.undecided = 0;
+                    self.was_refused = false;
                 }
                 Some(408 | 504) => {}
-                _ => self.undecided = self.undecided.saturating_sub(1),
+                status => {
+                    self.undecided = self.undecided.saturating_sub(1);
+                    self.was_refused |= status == Some(503);
+                }
             }
         }
     }

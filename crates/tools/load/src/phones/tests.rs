@@ -162,10 +162,10 @@ fn a_refused_entity_tag_is_a_lost_write_unless_a_result_is_unknown() {
             let publish = lab.start(Job::Publish(ALICE));
             lab.receive(&parse(ResponseWriter::new(&publish, status).finish()));
         }
-        lab.phones.tally.lost_publications
+        (lab.phones.tally.lost_publications, lab.phones.tally.lost_publications_after_503)
     };
 
-    assert_eq!([503, 504].map(lost_after), [1, 0]);
+    assert_eq!([480, 503, 504].map(lost_after), [(1, 0), (1, 1), (0, 0)]);
 }
 
 #[test]

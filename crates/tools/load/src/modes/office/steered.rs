@@ -226,6 +226,8 @@ impl<'a> SteeredDay<'a> {
     fn skips(&self, job: Job) -> bool {
         match job {
             Job::Answer(_) | Job::HangUp(_) => false,
+            // The dispatcher knows the user of a phone from its REGISTER, so an earlier call would light no lamp.
+            Job::Ring(phone, _) if self.starting.contains(&Job::Register(phone)) => true,
             Job::Refresh(id) if self.starting.contains(&Job::Subscribe(id)) => true,
             Job::RefreshPublication(phone) if self.starting.contains(&Job::Publish(phone)) => true,
             _ => self.is_off[self.phone_of(job).0],
@@ -326,7 +328,9 @@ fn figures(tally: &Tally) -> Value {
         "first_refusal": tally.first_refusal.as_ref().map(ToString::to_string),
         "first_incomplete": tally.first_incomplete,
         "notifies": tally.notifies,
-        "retransmissions": tally.retransmitted_requests + tally.retransmitted_notifies,
+        "lost_publications_after_503": tally.lost_publications_after_503,
+        "retransmitted_requests": tally.retransmitted_requests,
+        "retransmitted_notifies": tally.retransmitted_notifies,
     })
 }
 
