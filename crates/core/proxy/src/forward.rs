@@ -13,6 +13,7 @@ use sip::{
     CheckedHeaders, Edit, FlowToken, Message, MessageLimits, Method, Name, NameAddr, Scheme, Secret,
     Transport, Uri, Via,
 };
+use smallvec::SmallVec;
 
 use crate::branch::{InnerBranch, Key};
 use crate::local_addresses::{self, Flow, LocalAddresses};
@@ -93,8 +94,8 @@ impl Forwarder {
         let branch = InnerBranch::of(request, &checked, from);
         // A trusted peer that names no phone is itself the source. Without the parameter a manager would take the peer for one site of
         // phones, and limit its subscriptions.
-        let peer =
-            || self.is_trusted(from.remote.ip()).then(|| ReportedSource(listening(request, from).remote));
+        let phone = listening_by(&checked.via, from);
+        let peer = || self.is_trusted(from.remote.ip()).then_some(ReportedSource(phone.remote));
         let source = self.reported_source(request, from).or_else(peer);
         let source = source.map(ReportedSource::parameter).unwrap_or_default();
         let offer = parameters.offer.map_or("", Offer::parameter);
@@ -102,7 +103,7 @@ impl Forwarder {
         let edit = Edit::new(request).note_source(from.remote).max_forwards(hops).push_via(&via);
         let edit = self.pop_own_routes(request, false, local, edit);
         let edit = self.strip_claims(request, from, edit);
-        let edit = self.record_route(request, from, local, edit);
+        let edit = self.record_route(request, &phone, local, edit);
         Ok(Forwarded {
             key: branch.key,
             priority: priority(&checked.to),
@@ -233,15 +234,19 @@ impl Forwarder {
     fn record_route<'a>(
         &self,
         request: &Message,
-        from: &Flow,
+        phone: &Flow,
         local: &LocalAddresses,
         edit: Edit<'a>,
     ) -> Edit<'a> {
         match request.method() {
             Method::Subscribe | Method::Invite => edit
-                .push_record_route(local.public_record_route(from.listener, from.transport, scheme(request)))
-                .push_record_route(&self.route_to(&listening(request, from), local)),
-            Method::Register => edit.insert("Path", self.route_to(&listening(request, from), local)),
+                .push_record_route(local.public_record_route(
+                    phone.listener,
+                    phone.transport,
+                    scheme(request),
+                ))
+                .push_record_route(&self.route_to(phone, local)),
+            Method::Register => edit.insert("Path", self.route_to(phone, local)),
             _ => edit,
         }
     }
@@ -265,24 +270,35 @@ fn is_host_name(route: &[u8]) -> bool {
 /// Returns the flow over which a phone gets requests. Some phones on UDP send from another port than they listen on. If no NAT is
 /// between, their Via has the address that is seen here.
 pub(crate) fn listening(request: &Message, from: &Flow) -> Flow {
-    let back = answered_at(request, from);
+    request.via().map_or(*from, |via| listening_by(&via, from))
+}
+
+/// As [`listening`], with the topmost Via of the request.
+fn listening_by(via: &Via, from: &Flow) -> Flow {
+    let back = answered_by(via, from);
     if back == *from {
         return back;
     }
-    let seen = Some(from.remote.ip().to_canonical());
-    let is_direct = request.via().is_ok_and(|via| local_addresses::literal(via.host) == seen);
+    let is_direct = local_addresses::literal(via.host) == Some(from.remote.ip().to_canonical());
     if is_direct { back } else { *from }
 }
 
 /// Returns the flow for responses: over UDP the port of the Via counts, unless it has `rport` (RFC 3581 4) or a NAT is between.
 pub(crate) fn answered_at(request: &Message, from: &Flow) -> Flow {
-    let is_behind_nat = |via: &Via| {
-        local_addresses::literal(via.host).is_some_and(|host| host != from.remote.ip().to_canonical())
-    };
-    let via = request.via().ok().filter(|via| from.connection == 0 && via.rport.is_none());
-    let via = via.filter(|via| !is_behind_nat(via));
-    let port = via.map_or(from.remote.port(), |via| via.port.unwrap_or(5060));
-    Flow { remote: SocketAddr::new(from.remote.ip(), port), ..*from }
+    request.via().map_or(*from, |via| answered_by(&via, from))
+}
+
+/// As [`answered_at`], with the topmost Via of the request.
+fn answered_by(via: &Via, from: &Flow) -> Flow {
+    if from.connection != 0 || via.rport.is_some() {
+        return *from;
+    }
+    let is_behind_nat =
+        local_addresses::literal(via.host).is_some_and(|host| host != from.remote.ip().to_canonical());
+    if is_behind_nat {
+        return *from;
+    }
+    Flow { remote: SocketAddr::new(from.remote.ip(), via.port.unwrap_or(5060)), ..*from }
 }
 
 /// Returns the destination of a response to a forwarded request. The caller ensures that a manager sent it.
@@ -304,8 +320,8 @@ pub fn return_path(response: &Message, local: &LocalAddresses) -> Result<ReturnP
 /// Removes this proxy's Via and replaces its inner address in Record-Route, as RFC 3261 16.7 step 8 allows.
 pub fn response_for_phone(response: &Message, local: &LocalAddresses) -> Bytes {
     let edit = Edit::new(response).pop_via();
-    let recorded: Vec<_> = response.values(Name::RecordRoute).collect();
-    let shown: Vec<_> = recorded.iter().map(|value| local.masked_record_route(value)).collect();
+    let recorded: SmallVec<[_; 4]> = response.values(Name::RecordRoute).collect();
+    let shown: SmallVec<[_; 4]> = recorded.iter().map(|value| local.masked_record_route(value)).collect();
     if shown.iter().all(Option::is_none) {
         return edit.finish();
     }

@@ -100,7 +100,9 @@ impl PresentityKey {
 
     /// Returns the key for what a whole domain has in common. No address has this key, because its user is empty.
     pub fn of_domain(domain: &str) -> PresentityKey {
-        PresentityKey(format!("@{}", domain.to_ascii_lowercase()).into())
+        let mut key = ["@", domain].concat();
+        key.make_ascii_lowercase();
+        PresentityKey(key.into())
     }
 
     pub fn is_domain(&self) -> bool {

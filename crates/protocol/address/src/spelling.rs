@@ -53,7 +53,7 @@ pub(crate) enum Flaw {
 
 /// Parses an address with its scheme.
 pub(crate) fn of_uri(uri: &str) -> Result<Arc<str>, Flaw> {
-    let (scheme, rest) = uri.trim_ascii().split_once(':').ok_or(Flaw::NoDomain)?;
+    let (scheme, rest) = cut(uri.trim_ascii(), b':').ok_or(Flaw::NoDomain)?;
     let is = |name: &str| scheme.eq_ignore_ascii_case(name);
     match () {
         () if is("sip") || is("sips") || is("pres") => key(rest),
@@ -72,7 +72,7 @@ pub(crate) fn of_number(uri: &str, domain: &str) -> Result<Arc<str>, Flaw> {
 pub(crate) fn of_typed(text: &str) -> Result<Arc<str>, Flaw> {
     let text = text.trim_ascii();
     // A colon after an `@` begins a port.
-    let has_scheme = text.split_once(':').is_some_and(|(scheme, _)| !scheme.contains('@'));
+    let has_scheme = cut(text, b':').is_some_and(|(scheme, _)| !scheme.contains('@'));
     if has_scheme { of_uri(text) } else { key(text) }
 }
 
@@ -92,9 +92,10 @@ fn key(rest: &str) -> Result<Arc<str>, Flaw> {
     if rest.starts_with("//") {
         return Err(Flaw::Slashes);
     }
-    let (userinfo, behind) = rest.rsplit_once('@').ok_or(Flaw::NoDomain)?;
+    let at = rest.bytes().rposition(|byte| byte == b'@').ok_or(Flaw::NoDomain)?;
+    let (userinfo, behind) = (&rest[..at], &rest[at + 1..]);
     // Removes the password and the parameters of a telephone-subscriber.
-    let user = userinfo.find([':', ';']).map_or(userinfo, |end| &userinfo[..end]);
+    let user = before(userinfo, *b":;");
     let domain = domain(behind)?;
     // The usual case: the text is the key already, and one allocation is enough.
     if user.len() == userinfo.len() && !user.is_empty() && PLAIN.holds_all(user) && is_lower(domain) {
@@ -118,16 +119,28 @@ fn user<'a>(user: &'a str, userinfo: &str) -> Result<Cow<'a, [u8]>, Flaw> {
 
 /// Returns the domain at the start of `text`, which follows the `@`.
 fn domain(text: &str) -> Result<&str, Flaw> {
-    let host = text.split([';', '?']).next().unwrap_or_default();
-    let domain = match host.strip_prefix('[') {
-        Some(v6) => &host[..v6.find(']').ok_or(Flaw::Domain)? + 2],
-        None => host.split(':').next().unwrap_or_default().trim_end_matches('.'),
-    };
-    let is_valid = match domain.strip_prefix('[') {
-        Some(v6) => v6.bytes().all(|byte| byte.is_ascii_hexdigit() || b":.]".contains(&byte)),
-        None => DOMAIN.holds_all(domain),
+    let (domain, is_valid) = if text.starts_with('[') {
+        let (address, _) = cut(before(text, *b";?"), b']').ok_or(Flaw::Domain)?;
+        let is_valid = address[1..].bytes().all(|byte| byte.is_ascii_hexdigit() || b":.".contains(&byte));
+        (&text[..=address.len()], is_valid)
+    } else {
+        let end = text.bytes().take_while(|byte| DOMAIN.0[usize::from(*byte)]).count();
+        let is_valid = matches!(text.as_bytes().get(end), None | Some(b':' | b';' | b'?'));
+        (text[..end].trim_end_matches('.'), is_valid)
     };
     if is_valid && !domain.is_empty() { Ok(domain) } else { Err(Flaw::Domain) }
+}
+
+/// As `split_once`, which costs three times as much for short text. `separator` must be ASCII.
+fn cut(text: &str, separator: u8) -> Option<(&str, &str)> {
+    let at = text.bytes().position(|byte| byte == separator)?;
+    Some((&text[..at], &text[at + 1..]))
+}
+
+/// Returns the text before the first of two ASCII separators, or all of it.
+fn before(text: &str, [one, other]: [u8; 2]) -> &str {
+    let end = text.bytes().position(|byte| byte == one || byte == other);
+    &text[..end.unwrap_or(text.len())]
 }
 
 fn joined(user: &[u8], domain: &str) -> Result<Arc<str>, Flaw> {

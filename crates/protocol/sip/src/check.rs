@@ -5,9 +5,10 @@
 //! does not need is ignored (§8.2.2). Whether methods, extensions, events and bodies are supported is checked by the element
 //! that serves the request.
 
+use smallvec::SmallVec;
+
 use crate::fault::Fault;
 use crate::header::{CSeq, Contacts, Name, NameAddr, Via};
-use crate::lex;
 use crate::message::Message;
 use crate::method::Method;
 use crate::uri::{Scheme, Uri};
@@ -98,10 +99,10 @@ impl Message {
             values.any(|value| Some(value) != first)
         };
         let is_ambiguous = |name: &Name| lines.repeats(*name) && self.needs(*name) && conflicts(*name);
-        match SINGLE.iter().any(is_ambiguous) {
-            true => Err(Fault::bad("Conflicting Headers")),
-            false => Ok(()),
+        if SINGLE.iter().any(is_ambiguous) {
+            return Err(Fault::bad("Conflicting Headers"));
         }
+        Ok(())
     }
 
     /// Returns the topmost Via and the second one.
@@ -143,7 +144,7 @@ impl Message {
             if is_bad { Err(Fault::bad("Bad Contact")) } else { Ok(contacts) }
         });
         match contacts {
-            Err(_) if !self.needs(Name::Contact) => Ok(Contacts::List(Vec::new())),
+            Err(_) if !self.needs(Name::Contact) => Ok(Contacts::List(SmallVec::new())),
             contacts => contacts,
         }
     }
@@ -190,7 +191,7 @@ impl Message {
 /// Checks `word [@ word]`. Excludes bytes that a log or a hash must not contain, but is more lenient than the
 /// grammar.
 fn is_call_id(text: &[u8]) -> bool {
-    !text.is_empty() && lex::trim(text) == text && text.iter().all(u8::is_ascii_graphic)
+    !text.is_empty() && text.iter().all(u8::is_ascii_graphic)
 }
 
 #[cfg(test)]

@@ -12,6 +12,16 @@ pub fn push_decimal(text: &mut Vec<u8>, number: u64) {
     text.push(b'0' + (number % 10) as u8);
 }
 
+/// Appends a colon and the port.
+pub fn push_port(text: &mut String, port: u16) {
+    text.push(':');
+    for place in [10_000, 1_000, 100, 10, 1] {
+        if port >= place || place == 1 {
+            text.push(char::from(b'0' + (port / place % 10) as u8));
+        }
+    }
+}
+
 /// Returns an address with its port, as `Display` writes it.
 pub fn address_text(address: SocketAddr) -> String {
     let SocketAddr::V4(address) = address else { return address.to_string() };
@@ -46,6 +56,17 @@ pub fn hex_text(number: u128, width: usize, digits: &mut [u8; MAX_DIGITS]) -> &s
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn every_port_is_written_as_the_standard_library_writes_it() {
+        for port in 0..=u16::MAX {
+            let mut text = String::new();
+
+            push_port(&mut text, port);
+
+            assert_eq!(text, format!(":{port}"));
+        }
+    }
 
     #[test]
     fn numbers_are_formatted_like_those_of_std() {

@@ -267,15 +267,21 @@ impl<'a> Edit<'a> {
 /// The maximum bytes of the source in a Via, of Max-Forwards and of Content-Length together.
 const SMALL_THINGS: usize = 128;
 
+/// The capacity for pushing a Via or two Record-Routes.
+const TYPICAL_PUSHED: usize = 256;
+
 /// Adds a line above `lines`; its value is the concatenation of `parts`.
 fn push_above(lines: &mut Vec<u8>, name: Name, parts: &[&str]) {
-    let length: usize = parts.iter().map(|part| part.len()).sum();
-    let mut line = Vec::with_capacity(name.canonical().len() + length + 4 + lines.len());
-    line.extend_from_slice(name.canonical().as_bytes());
-    line.extend_from_slice(b": ");
-    push_parts(&mut line, parts);
-    line.append(lines);
-    *lines = line;
+    let below = lines.len();
+    if below == 0 {
+        lines.reserve(TYPICAL_PUSHED);
+    }
+    lines.extend_from_slice(name.canonical().as_bytes());
+    lines.extend_from_slice(b": ");
+    push_parts(lines, parts);
+    // Move the earlier lines behind the new one.
+    lines.extend_from_within(..below);
+    lines.drain(..below);
 }
 
 impl<'a> Splice<'a> {
@@ -336,7 +342,7 @@ fn push_with_source(new: &mut Vec<u8>, list: &[u8], source: SocketAddr) {
     let address = source.ip().to_canonical();
     let mut asks_for_port = false;
     for piece in lex::split_text(params, b';').map(str::trim).filter(|piece| !piece.is_empty()) {
-        let name = piece.split('=').next().unwrap_or_default().trim_end();
+        let name = lex::cut(piece, b'=').map_or(piece, |(name, _)| name).trim_end();
         if name.eq_ignore_ascii_case("rport") {
             asks_for_port = true;
             new.extend_from_slice(b";rport=");

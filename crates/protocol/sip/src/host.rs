@@ -7,17 +7,21 @@ use crate::lex;
 /// Splits `host[:port]`. White space around the colon is allowed, as in Via. An IPv6 reference keeps its brackets.
 pub(crate) fn split_host_port(text: &str) -> Option<(&str, Option<u16>)> {
     let text = text.trim_ascii();
-    let host_end = match text.starts_with('[') {
-        true => lex::find_any(text.as_bytes(), [b']'])? + 1,
-        false => lex::find_any(text.as_bytes(), [b':']).unwrap_or(text.len()),
+    let (host, rest) = if text.starts_with('[') {
+        let (host, rest) = text.split_at(lex::find_any(text.as_bytes(), [b']'])? + 1);
+        literal(host)?;
+        (host, rest)
+    } else {
+        text.split_at(HOST.leading(text.as_bytes()))
     };
-    let (host, rest) = (text[..host_end].trim_ascii_end(), text[host_end..].trim_ascii_start());
-    let port = match rest.strip_prefix(':') {
-        Some(digits) => Some(port(digits.trim_ascii_start())?),
-        None if rest.is_empty() => None,
-        None => return None,
-    };
-    is_host(host).then_some((host, port))
+    if host.is_empty() {
+        return None;
+    }
+    if rest.is_empty() {
+        return Some((host, None));
+    }
+    let digits = rest.trim_ascii_start().strip_prefix(':')?;
+    Some((host, Some(port(digits.trim_ascii_start())?)))
 }
 
 /// Parses a host that is an IP address.
@@ -26,13 +30,6 @@ pub(crate) fn literal(host: &str) -> Option<IpAddr> {
         Some(rest) => ipv6(rest.strip_suffix(']')?).map(IpAddr::V6),
         None => host.parse().ok().filter(IpAddr::is_ipv4),
     }
-}
-
-fn is_host(host: &str) -> bool {
-    if host.starts_with('[') {
-        return literal(host).is_some();
-    }
-    !host.is_empty() && HOST.holds_all(host.as_bytes())
 }
 
 /// Underscores are not valid in host names, but common in private zones.

@@ -54,6 +54,7 @@ fn find_in_word<const N: usize>(word: [u8; 8], wanted: [u8; N]) -> Option<usize>
 const EACH: u64 = 0x0101_0101_0101_0101;
 
 /// Returns the position of the first `wanted` outside of quotes.
+#[inline]
 pub(crate) fn find_unquoted(text: &[u8], wanted: u8) -> Option<usize> {
     let mut from = 0;
     loop {
@@ -154,6 +155,21 @@ pub(crate) fn unquote(text: &str) -> Cow<'_, str> {
     Cow::Owned(plain)
 }
 
+/// Returns the text before and after the first `separator`, which must be ASCII. `split_once` costs three times as much for short text.
+#[inline]
+pub(crate) fn cut(text: &str, separator: u8) -> Option<(&str, &str)> {
+    let at = find_any(text.as_bytes(), [separator])?;
+    Some((&text[..at], &text[at + 1..]))
+}
+
+/// Returns the text with its ASCII letters in lower case. Copies only a text that has capitals.
+pub fn lower_case(text: &str) -> Cow<'_, str> {
+    if text.bytes().any(|byte| byte.is_ascii_uppercase()) {
+        return Cow::Owned(text.to_ascii_lowercase());
+    }
+    Cow::Borrowed(text)
+}
+
 /// Returns whether the text is a token (RFC 3261 §25.1).
 pub(crate) fn is_token(text: &[u8]) -> bool {
     !text.is_empty() && TOKEN.holds_all(text)
@@ -180,6 +196,11 @@ impl Bytes {
         Bytes(set)
     }
 
+    /// Returns the number of bytes at the start of `text` that are in the set.
+    pub fn leading(&self, text: &[u8]) -> usize {
+        text.iter().take_while(|byte| self.0[usize::from(**byte)]).count()
+    }
+
     pub fn holds_all(&self, text: &[u8]) -> bool {
         text.iter().all(|byte| self.0[usize::from(*byte)])
     }
@@ -187,11 +208,17 @@ impl Bytes {
 
 /// Parses digits; a number beyond `u32` becomes its maximum (RFC 3261 §20.19: 2^32-1).
 pub(crate) fn clamped_number(text: &[u8]) -> Option<u32> {
-    if text.is_empty() || !text.iter().all(u8::is_ascii_digit) {
+    if text.is_empty() {
         return None;
     }
-    let add = |sum: u32, digit: &u8| sum.saturating_mul(10).saturating_add(u32::from(digit - b'0'));
-    Some(text.iter().fold(0, add))
+    let mut number: u32 = 0;
+    for digit in text {
+        if !digit.is_ascii_digit() {
+            return None;
+        }
+        number = number.saturating_mul(10).saturating_add(u32::from(digit - b'0'));
+    }
+    Some(number)
 }
 
 #[cfg(test)]

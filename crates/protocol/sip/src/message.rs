@@ -20,7 +20,13 @@ use crate::method::Method;
 use crate::wire::{self, MessageLimits, Scanned, StartLine};
 
 #[derive(Clone)]
-pub struct Message(Arc<Scanned>);
+pub struct Message(Arc<Parsed>);
+
+struct Parsed {
+    scanned: Scanned,
+    /// Each step of a message's way asks for the method, and that of a response would be parsed from CSeq each time.
+    method: Method,
+}
 
 impl Message {
     /// Parses one datagram or exactly one framed message. Checks structure and limits only; an error that leaves the
@@ -30,11 +36,19 @@ impl Message {
     }
 
     pub(crate) fn of(scanned: Scanned) -> Message {
-        Message(Arc::new(scanned))
+        let method = match scanned.head.start {
+            StartLine::Request { method, .. } => method,
+            StartLine::Response { .. } => {
+                let line = scanned.head.lines.first(Name::CSeq);
+                let cseq = line.and_then(|line| CSeq::parse(line.value.of(&scanned.bytes)));
+                cseq.map_or(Method::Other, |cseq| Method::parse(cseq.method))
+            }
+        };
+        Message(Arc::new(Parsed { scanned, method }))
     }
 
     pub fn is_request(&self) -> bool {
-        matches!(self.0.head.start, StartLine::Request { .. })
+        matches!(self.scanned().head.start, StartLine::Request { .. })
     }
 
     /// Returns whether a response can be sent: a request other than ACK with a valid topmost Via. The other headers that a
@@ -45,31 +59,31 @@ impl Message {
 
     /// Returns the method, for a response that of its CSeq.
     pub fn method(&self) -> Method {
-        match self.0.head.start {
-            StartLine::Request { method, .. } => method,
-            StartLine::Response { .. } => Method::parse(self.method_text()),
-        }
+        self.0.method
     }
 
     /// Returns the method as written, also an unknown one.
     pub fn method_text(&self) -> &str {
-        match self.0.head.start {
-            StartLine::Request { text, .. } => utf8(text.of(&self.0.bytes)).unwrap_or_default(),
+        if self.method() != Method::Other {
+            return self.method().as_str();
+        }
+        match self.scanned().head.start {
+            StartLine::Request { text, .. } => utf8(text.of(self.bytes())).unwrap_or_default(),
             StartLine::Response { .. } => self.cseq().map_or("", |cseq| cseq.method),
         }
     }
 
     /// Returns the Request-URI; empty for a response.
     pub fn request_uri(&self) -> &str {
-        match self.0.head.start {
-            StartLine::Request { uri, .. } => utf8(uri.of(&self.0.bytes)).unwrap_or_default(),
+        match self.scanned().head.start {
+            StartLine::Request { uri, .. } => utf8(uri.of(self.bytes())).unwrap_or_default(),
             StartLine::Response { .. } => "",
         }
     }
 
     /// Returns the status of a response, 0 if it is invalid; `None` for a request.
     pub fn status(&self) -> Option<u16> {
-        match self.0.head.start {
+        match self.scanned().head.start {
             StartLine::Request { .. } => None,
             StartLine::Response { status } => Some(status),
         }
@@ -77,19 +91,19 @@ impl Message {
 
     /// Returns the reason phrase of a response; empty for a request.
     pub fn reason(&self) -> &str {
-        let line = self.0.bytes.split(|byte| matches!(byte, b'\r' | b'\n')).find(|line| !line.is_empty());
+        let line = self.bytes().split(|byte| matches!(byte, b'\r' | b'\n')).find(|line| !line.is_empty());
         let text = line.and_then(utf8).filter(|_| !self.is_request());
         text.and_then(|text| text.splitn(3, ' ').nth(2)).unwrap_or_default()
     }
 
     /// Returns the value of the first line of this name, trimmed.
     pub fn header(&self, name: Name) -> Option<&[u8]> {
-        self.0.head.lines.first(name).map(|line| line.value.of(&self.0.bytes))
+        self.scanned().head.lines.first(name).map(|line| line.value.of(self.bytes()))
     }
 
     /// Iterates over the values of all lines of this name, each with its commas.
     pub fn headers(&self, name: Name) -> impl Iterator<Item = &[u8]> {
-        self.lines_of(name).map(|line| line.value.of(&self.0.bytes))
+        self.lines_of(name).map(|line| line.value.of(self.bytes()))
     }
 
     /// Iterates over the elements of the comma lists of all lines of this name.
@@ -110,10 +124,10 @@ impl Message {
     /// Iterates over the values of all lines with a name that is not in [`Name`].
     pub fn extensions(&self, name: &str) -> impl Iterator<Item = &[u8]> {
         let is_named = move |line: &&Line| {
-            let text = &self.0.bytes[line.whole.start as usize..line.name_end as usize];
+            let text = &self.bytes()[line.whole.start as usize..line.name_end as usize];
             text.eq_ignore_ascii_case(name.as_bytes())
         };
-        self.0.head.lines.iter().filter(is_named).map(|line| line.value.of(&self.0.bytes))
+        self.scanned().head.lines.iter().filter(is_named).map(|line| line.value.of(self.bytes()))
     }
 
     /// Returns the topmost Via.
@@ -201,27 +215,27 @@ impl Message {
     }
 
     pub fn body(&self) -> Bytes {
-        self.0.bytes.slice(self.0.head.body_at..)
+        self.bytes().slice(self.scanned().head.body_at..)
     }
 
     /// Returns the message, unfolded and with CRLF as line ends, without line ends before it and bytes after it.
     pub fn bytes(&self) -> &Bytes {
-        &self.0.bytes
+        &self.scanned().bytes
     }
 
     pub(crate) fn scanned(&self) -> &Scanned {
-        &self.0
+        &self.0.scanned
     }
 
     pub(crate) fn lines_of(&self, name: Name) -> impl Iterator<Item = &Line> {
-        self.0.head.lines.of(name)
+        self.scanned().head.lines.of(name)
     }
 }
 
 /// Prints the start line only: headers contain credentials, and bodies presence documents.
 impl fmt::Debug for Message {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let line = &self.0.bytes[..self.0.head.headers_at];
+        let line = &self.bytes()[..self.scanned().head.headers_at];
         write!(formatter, "Message({:?})", String::from_utf8_lossy(line.trim_ascii_end()))
     }
 }

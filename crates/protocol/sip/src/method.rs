@@ -15,8 +15,13 @@ macro_rules! methods {
         impl Method {
             /// Parses a method; `Other` if it is unknown.
             pub fn parse(text: &str) -> Method {
+                Method::of_bytes(text.as_bytes())
+            }
+
+            /// As [`Self::parse`], for bytes that may not be UTF-8.
+            pub(crate) fn of_bytes(text: &[u8]) -> Method {
                 match text {
-                    $($name => Method::$variant,)*
+                    $(_ if text == $name.as_bytes() => Method::$variant,)*
                     _ => Method::Other,
                 }
             }

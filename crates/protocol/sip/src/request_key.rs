@@ -1,6 +1,8 @@
 //! A key that is equal for all copies of a request, on any path, and different for other requests. From it every node
 //! derives whether a request is traced, and its trace id.
 
+use smallvec::SmallVec;
+
 use crate::{CheckedHeaders, Message, Name, Secret};
 
 /// Computes the keys of one cluster. Phones do not know its id, so they cannot construct two requests with the same key.
@@ -21,7 +23,7 @@ impl RequestKeys {
         let from_tag = checked.and_then(|checked| checked.from.tag()).unwrap_or_default();
         let body = &request.bytes()[request.scanned().head.body_at..];
         let header = |name| request.header(name).unwrap_or_default();
-        let mut parts = Vec::with_capacity(13);
+        let mut parts = SmallVec::<[&[u8]; 12]>::new();
         parts.extend([request.method_text().as_bytes(), request.request_uri().as_bytes()]);
         let from = checked.map_or("", |checked| checked.from.uri).as_bytes();
         parts.extend([header(Name::CallId), from_tag.as_bytes(), &number, header(Name::SipIfMatch), from]);

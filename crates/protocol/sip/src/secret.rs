@@ -64,9 +64,14 @@ impl Secret {
     pub fn fingerprint(&self, parts: &[&[u8]]) -> [u8; 16] {
         let key = self.signing.0.first_chunk().expect("a key is longer");
         let mut hasher = SipHasher24::new_with_key(key);
-        for part in parts {
-            hasher.write(&(part.len() as u64).to_le_bytes());
-            hasher.write(part);
+        // Each write costs as much as hashing 16 bytes, so short input is written at once.
+        if let Some(text) = laid_out(parts, u64::to_le_bytes, &mut [0; SHORT_FOR_FINGERPRINT]) {
+            hasher.write(text);
+        } else {
+            for part in parts {
+                hasher.write(&(part.len() as u64).to_le_bytes());
+                hasher.write(part);
+            }
         }
         hasher.finish128().as_bytes()
     }
@@ -88,7 +93,7 @@ impl SigningKey {
     /// hashed at once, which is faster than BLAKE3's incremental state.
     pub fn sign(&self, parts: &[&[u8]]) -> [u8; 32] {
         let mut room = [0; SHORT];
-        match laid_out(parts, &mut room) {
+        match laid_out(parts, u64::to_be_bytes, &mut room) {
             Some(text) => blake3::keyed_hash(&self.0, text).into(),
             None => hashed(blake3::Hasher::new_keyed(&self.0), parts),
         }
@@ -107,13 +112,16 @@ const ID_HASHES: u32 = 1 << 14;
 
 /// Most signed input, with its lengths, is shorter.
 const SHORT: usize = 128;
+/// The same for fingerprints, of which the longest usual one is that of a request without a body.
+const SHORT_FOR_FINGERPRINT: usize = 384;
 
-/// Copies the input of [`hashed`] into one buffer, if it fits.
-fn laid_out<'a>(parts: &[&[u8]], room: &'a mut [u8; SHORT]) -> Option<&'a [u8]> {
+/// Copies `parts` into one buffer, each after its length, if they fit.
+#[inline]
+fn laid_out<'a>(parts: &[&[u8]], encode_length: fn(u64) -> [u8; 8], room: &'a mut [u8]) -> Option<&'a [u8]> {
     let mut end = 0;
     for part in parts {
         let (length, text) = room.get_mut(end..)?.split_first_chunk_mut()?;
-        *length = (part.len() as u64).to_be_bytes();
+        *length = encode_length(part.len() as u64);
         text.get_mut(..part.len())?.copy_from_slice(part);
         end += length.len() + part.len();
     }
@@ -131,13 +139,21 @@ fn hashed(mut hasher: blake3::Hasher, parts: &[&[u8]]) -> [u8; 32] {
 
 /// In lower case.
 pub fn hex(bytes: &[u8]) -> String {
-    let digit = |value: u8| char::from(b"0123456789abcdef"[usize::from(value)]);
     let mut text = String::with_capacity(2 * bytes.len());
-    for byte in bytes {
-        text.push(digit(byte >> 4));
-        text.push(digit(byte & 15));
-    }
+    push_hex_bytes(&mut text, bytes);
     text
+}
+
+/// Appends what [`hex`] returns.
+pub fn push_hex_bytes(text: &mut String, bytes: &[u8]) {
+    for byte in bytes {
+        text.push(hex_digit(byte >> 4));
+        text.push(hex_digit(byte & 15));
+    }
+}
+
+fn hex_digit(value: u8) -> char {
+    char::from(if value < 10 { b'0' + value } else { b'a' - 10 + value })
 }
 
 impl fmt::Debug for Secret {
@@ -161,6 +177,19 @@ pub fn equal_in_constant_time(one: &[u8], other: &[u8]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// The keys of requests are fingerprints, and managers of two releases must compute the same ones.
+    #[test]
+    fn a_fingerprint_is_the_siphash_of_each_part_after_its_length_for_short_and_long_input() {
+        let secret = Secret::new("fingerprints");
+        for length in 0..2 * SHORT_FOR_FINGERPRINT {
+            let part = vec![b'x'; length];
+            let input = [&2u64.to_le_bytes()[..], b"ab", &(length as u64).to_le_bytes(), &part].concat();
+            let hasher = SipHasher24::new_with_key(secret.signing.0.first_chunk().unwrap());
+
+            assert_eq!(secret.fingerprint(&[b"ab", &part]), hasher.hash(&input).as_bytes());
+        }
+    }
 
     #[test]
     fn keys_of_two_purposes_differ_and_come_out_the_same_on_every_node() {

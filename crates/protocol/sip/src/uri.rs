@@ -13,6 +13,7 @@ pub use comparison::are_equivalent;
 use percent_encoding::percent_decode_str;
 
 use crate::header::params::Params;
+use crate::lex::cut;
 use crate::transport::Transport;
 use crate::{host, lex};
 
@@ -48,11 +49,11 @@ pub struct BadUri;
 impl<'a> Uri<'a> {
     pub fn parse(text: &'a str) -> Result<Uri<'a>, BadUri> {
         let marks = Marks::of(text);
-        let (scheme, rest) = cut(text, b':').ok_or(BadUri)?;
-        if !is_scheme(scheme) || rest.is_empty() || marks.any(Marks::UNCLEAN) {
+        let (scheme, rest) = Scheme::split(text).ok_or(BadUri)?;
+        if rest.is_empty() || marks.any(Marks::UNCLEAN) {
             return Err(BadUri);
         }
-        match Scheme::parse(scheme) {
+        match scheme {
             Scheme::Tel | Scheme::Other if marks.any(Marks::BEYOND_ASCII) => Err(BadUri),
             Scheme::Tel => Ok(Uri::tel(rest)),
             // The syntax of an unknown scheme is unknown.
@@ -109,6 +110,10 @@ impl<'a> Uri<'a> {
 /// Returns the URI without the parts that are not allowed in a Request-URI: headers and the method parameter (RFC
 /// 3261 §19.1.1, table 1).
 pub fn in_request(text: &str) -> Cow<'_, str> {
+    // Without a parameter or a header nothing can be removed, so the URI need not be parsed.
+    if lex::find_any(text.as_bytes(), *b";?").is_none() {
+        return Cow::Borrowed(text);
+    }
     let Ok(uri) = Uri::parse(text) else { return Cow::Borrowed(text) };
     let text = text.strip_suffix(uri.headers).unwrap_or(text);
     let text = if uri.headers.is_empty() { text } else { text.strip_suffix('?').unwrap_or(text) };
@@ -129,7 +134,18 @@ pub fn in_request(text: &str) -> Cow<'_, str> {
 impl Scheme {
     /// Returns the scheme of a URI without parsing the rest; `Other` if it has none.
     pub fn of(uri: &str) -> Scheme {
-        cut(uri, b':').map_or(Scheme::Other, |(scheme, _)| Scheme::parse(scheme))
+        Scheme::split(uri).map_or(Scheme::Other, |(scheme, _)| scheme)
+    }
+
+    /// Returns the scheme of a URI and the text after its colon; `None` without a valid scheme.
+    #[inline]
+    fn split(uri: &str) -> Option<(Scheme, &str)> {
+        // Nearly all URIs begin like this.
+        if let Some(rest) = uri.strip_prefix("sip:") {
+            return Some((Scheme::Sip, rest));
+        }
+        let (scheme, rest) = cut(uri, b':')?;
+        is_scheme(scheme).then(|| (Scheme::parse(scheme), rest))
     }
 
     fn parse(text: &str) -> Scheme {
@@ -144,12 +160,6 @@ impl Scheme {
 /// characters never make two URIs equal.
 pub fn unescape(text: &str) -> Cow<'_, str> {
     percent_decode_str(text).decode_utf8().unwrap_or(Cow::Borrowed(text))
-}
-
-/// Returns the text before and after the first `separator`, which must be ASCII.
-fn cut(text: &str, separator: u8) -> Option<(&str, &str)> {
-    let at = lex::find_any(text.as_bytes(), [separator])?;
-    Some((&text[..at], &text[at + 1..]))
 }
 
 /// Splits the user and the password.

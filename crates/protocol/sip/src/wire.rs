@@ -295,9 +295,8 @@ fn request_line(line: &[u8], fault: &mut Option<Fault>) -> Result<StartLine, Not
     if !lex::is_token(method) {
         note(fault, Fault::bad("Bad Method"));
     }
-    let known = std::str::from_utf8(method).map_or(Method::Other, Method::parse);
     Ok(StartLine::Request {
-        method: known,
+        method: Method::of_bytes(method),
         text: Span::new(0, method_end),
         uri: trimmed(line, method_end, version_at),
     })

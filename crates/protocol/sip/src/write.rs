@@ -48,7 +48,7 @@ impl<'a> ResponseWriter<'a> {
 
     /// Copies every line of this name from the request, in order: Record-Route, Timestamp.
     pub fn copy(mut self, name: Name) -> Self {
-        copy_lines(&mut self.added.head, self.request, name);
+        copy_lines(self.added.head(), self.request, name);
         self
     }
 
@@ -113,7 +113,7 @@ impl<'a> RequestWriter<'a> {
 /// The capacity for the head of most requests.
 const TYPICAL: usize = 1024;
 /// The capacity for the added headers of most responses.
-const TYPICAL_ADDED: usize = 256;
+const TYPICAL_ADDED: usize = 512;
 
 /// The headers and the body that the caller adds.
 #[derive(Default)]
@@ -124,12 +124,18 @@ struct Added<'a> {
 
 impl<'a> Added<'a> {
     fn header(&mut self, name: &str, value: &dyn Display) {
+        let head = self.head();
+        push_clean(head, name);
+        head.extend_from_slice(b": ");
+        push_line(head, format_args!("{value}"));
+    }
+
+    /// Returns the added lines, with room for more. A response without added lines allocates none.
+    fn head(&mut self) -> &mut Vec<u8> {
         if self.head.capacity() == 0 {
             self.head.reserve(TYPICAL_ADDED);
         }
-        push_clean(&mut self.head, name);
-        self.head.extend_from_slice(b": ");
-        push_line(&mut self.head, format_args!("{value}"));
+        &mut self.head
     }
 
     fn body(&mut self, content_type: &str, body: &'a [u8]) {

@@ -64,8 +64,14 @@ impl SharedHeaders {
 
 impl Routes {
     pub fn new(routes: &[&str]) -> Routes {
-        let lines: Vec<_> = routes.iter().flat_map(|route| [ROUTE, route, END]).collect();
-        Routes(lines.concat().into_boxed_str())
+        let length = routes.iter().map(|route| ROUTE.len() + route.len() + END.len()).sum();
+        let mut lines = String::with_capacity(length);
+        for route in routes {
+            lines.push_str(ROUTE);
+            lines.push_str(route);
+            lines.push_str(END);
+        }
+        Routes(lines.into_boxed_str())
     }
 
     pub fn lines(&self) -> &str {

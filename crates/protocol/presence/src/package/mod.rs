@@ -308,7 +308,16 @@ impl Package {
     /// The most specific range determines the weight of a type (RFC 9110 §12.5.1, to which RFC 3261 §20.1 refers). An
     /// empty Accept counts as absent, because phones send such headers.
     fn accepts<'a>(&self, accept: impl Iterator<Item = &'a str>) -> Option<&'static str> {
-        let ranges: Vec<Range> = accept.flat_map(|line| line.split(',')).filter_map(Range::parse).collect();
+        let mut accept = accept.fuse();
+        let (first, second) = (accept.next(), accept.next());
+        // Most phones name one type, without parameters.
+        if second.is_none()
+            && let Some(only) = self.content_types.iter().find(|known| first == Some(**known))
+        {
+            return Some(only);
+        }
+        let lines = first.into_iter().chain(second).chain(accept);
+        let ranges: Vec<Range> = lines.flat_map(|line| line.split(',')).filter_map(Range::parse).collect();
         if ranges.is_empty() {
             return Some(self.default_type());
         }

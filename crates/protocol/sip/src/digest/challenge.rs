@@ -3,16 +3,37 @@
 //! The values are in the server's order of preference, and a phone uses the first one with an algorithm that it
 //! supports. MD5 is named explicitly, because some phones misinterpret a value without an algorithm beside others.
 
+use std::borrow::Cow;
+
 use super::Algorithm;
+use crate::lex;
 
 pub fn challenges(realm: &str, nonce: &str, stale: bool, algorithms: &[Algorithm]) -> Vec<String> {
-    let realm = realm.replace('\\', "\\\\").replace('"', "\\\"");
+    let realm = escaped(realm);
     let stale = if stale { ", stale=true" } else { "" };
     let challenge = |algorithm: &Algorithm| {
         let algorithm = algorithm.as_str();
-        format!("Digest realm=\"{realm}\", nonce=\"{nonce}\", algorithm={algorithm}, qop=\"auth\"{stale}")
+        [
+            "Digest realm=\"",
+            &realm,
+            "\", nonce=\"",
+            nonce,
+            "\", algorithm=",
+            algorithm,
+            ", qop=\"auth\"",
+            stale,
+        ]
+        .concat()
     };
     algorithms.iter().map(challenge).collect()
+}
+
+/// Escapes a text for a quoted string.
+fn escaped(text: &str) -> Cow<'_, str> {
+    if lex::find_any(text.as_bytes(), *b"\\\"").is_none() {
+        return Cow::Borrowed(text);
+    }
+    Cow::Owned(text.replace('\\', "\\\\").replace('"', "\\\""))
 }
 
 #[cfg(test)]

@@ -44,7 +44,7 @@ pub fn ha1(algorithm: Algorithm, username: &str, realm: &str, password: &str) ->
 /// Returns whether the client knew the password of `ha1`. The uri is taken from the credentials: SIPp and others do
 /// not write the Request-URI there, and only the Request-URI determines the target of a request.
 pub fn verify(credentials: &Credentials<'_>, method: &str, ha1: &str, body: &[u8]) -> bool {
-    let given = credentials.response.to_ascii_lowercase();
+    let given = lex::lower_case(&credentials.response);
     response(credentials, method, ha1, body)
         .is_some_and(|expected| secret::equal_in_constant_time(expected.as_bytes(), given.as_bytes()))
 }
@@ -54,7 +54,7 @@ pub fn verify(credentials: &Credentials<'_>, method: &str, ha1: &str, body: &[u8
 pub fn response(credentials: &Credentials<'_>, method: &str, ha1: &str, body: &[u8]) -> Option<String> {
     let algorithm = credentials.algorithm;
     let uri = credentials.uri.as_bytes();
-    let ha1 = ha1.to_ascii_lowercase();
+    let ha1 = lex::lower_case(ha1);
     let ha2 = match credentials.qop {
         Some(qop) if qop.eq_ignore_ascii_case("auth-int") => {
             algorithm.hash(&[method.as_bytes(), uri, algorithm.hash(&[body]).as_bytes()])
@@ -113,7 +113,7 @@ impl<'a> Parameters<'a> {
     /// Returns the first value of each name, in one pass over the text.
     fn raw<const N: usize>(&self, names: [&str; N]) -> [Option<&'a str>; N] {
         let mut values = [None; N];
-        for (found, value) in lex::split_text(self.0, b',').filter_map(|pair| pair.split_once('=')) {
+        for (found, value) in lex::split_text(self.0, b',').filter_map(|pair| lex::cut(pair, b'=')) {
             let found = found.trim();
             if let Some(place) = names.iter().position(|name| found.eq_ignore_ascii_case(name)) {
                 values[place].get_or_insert(value.trim());

@@ -33,8 +33,10 @@ impl Nonces {
     }
 
     pub fn mint(&self, realm: &str, unix_seconds: u64) -> String {
-        let mut nonce = unix_seconds.to_be_bytes().to_vec();
-        nonce.extend_from_slice(&self.name(&[realm.as_bytes(), &unix_seconds.to_be_bytes()]));
+        let birth = unix_seconds.to_be_bytes();
+        let mut nonce = [0; BIRTH + SIGNATURE];
+        nonce[..BIRTH].copy_from_slice(&birth);
+        nonce[BIRTH..].copy_from_slice(&self.name(&[realm.as_bytes(), &birth]));
         URL_SAFE_NO_PAD.encode(nonce)
     }
 
@@ -63,8 +65,10 @@ impl Nonces {
 }
 
 fn decode(nonce: &str) -> Option<(u64, [u8; SIGNATURE])> {
-    let nonce = URL_SAFE_NO_PAD.decode(nonce).ok()?;
-    let (birth, signature) = nonce.split_first_chunk::<BIRTH>()?;
+    // The decoder may ask for more room than it writes.
+    let mut room = [0; 2 * (BIRTH + SIGNATURE)];
+    let length = URL_SAFE_NO_PAD.decode_slice(nonce, &mut room).ok()?;
+    let (birth, signature) = room[..length].split_first_chunk::<BIRTH>()?;
     Some((u64::from_be_bytes(*birth), signature.try_into().ok()?))
 }
 

@@ -1,18 +1,20 @@
 //! All Contacts of a message: `*` (only to remove every binding, RFC 3261 §10.2.2) or addresses.
 
+use smallvec::SmallVec;
+
 use super::name_addr::NameAddr;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Contacts<'a> {
     Star,
     /// In the order of the message; empty if it has none.
-    List(Vec<NameAddr<'a>>),
+    List(SmallVec<[NameAddr<'a>; 1]>),
 }
 
 impl<'a> Contacts<'a> {
     /// Returns `None` if a value is malformed, or if there are others beside `*`.
     pub(crate) fn parse(values: impl Iterator<Item = &'a [u8]>) -> Option<Contacts<'a>> {
-        let (mut has_star, mut contacts) = (false, Vec::new());
+        let (mut has_star, mut contacts) = (false, SmallVec::new());
         for value in values {
             if std::mem::replace(&mut has_star, value == b"*") {
                 return None;
@@ -46,6 +48,6 @@ mod tests {
     #[test]
     fn one_malformed_contact_spoils_all() {
         assert_eq!(parse(&["<sip:a@b>", "<sip:c@d"]), None);
-        assert_eq!(parse(&[]), Some(Contacts::List(vec![])));
+        assert_eq!(parse(&[]), Some(Contacts::List(SmallVec::new())));
     }
 }

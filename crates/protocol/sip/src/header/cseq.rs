@@ -1,6 +1,7 @@
 //! CSeq (RFC 3261 §20.16): a number below 2^31 and a method.
 
 use crate::lex;
+use crate::method::Method;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CSeq<'a> {
@@ -15,8 +16,13 @@ impl<'a> CSeq<'a> {
         let value = value.trim_ascii();
         let (digits, method) = value.split_at(lex::find_any(value, *b" \t")?);
         let number = lex::clamped_number(digits)?;
-        let method = std::str::from_utf8(method.trim_ascii_start()).ok()?;
-        (number <= CSeq::LARGEST && lex::is_token(method.as_bytes())).then_some(CSeq { number, method })
+        let text = method.trim_ascii_start();
+        let method = match Method::of_bytes(text) {
+            Method::Other if lex::is_token(text) => std::str::from_utf8(text).ok()?,
+            Method::Other => return None,
+            known => known.as_str(),
+        };
+        (number <= CSeq::LARGEST).then_some(CSeq { number, method })
     }
 }
 

@@ -30,7 +30,8 @@ macro_rules! names {
             /// lines have, and a comparison with a constant takes a few instructions.
             #[inline(always)]
             pub(crate) fn canonical_before_colon(line: &[u8]) -> Option<(Name, usize)> {
-                $(if line.starts_with(concat!($canonical, ":").as_bytes()) {
+                let first = *line.first()?;
+                $(if first == $canonical.as_bytes()[0] && line.starts_with(concat!($canonical, ":").as_bytes()) {
                     return Some((Name::$variant, $canonical.len()));
                 })*
                 None

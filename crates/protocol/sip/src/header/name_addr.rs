@@ -55,6 +55,9 @@ impl<'a> NameAddr<'a> {
 
     fn new(uri: &'a [u8], params: &'a [u8]) -> Option<NameAddr<'a>> {
         let uri = std::str::from_utf8(lex::trim(uri)).ok().filter(|uri| !uri.is_empty())?;
+        if params.is_empty() {
+            return Some(NameAddr { uri, params: Params::default() });
+        }
         let params = std::str::from_utf8(lex::trim(params)).ok()?;
         let separated = params.is_empty() || params.starts_with(';');
         (separated && lex::quotes_are_closed(params.as_bytes()))

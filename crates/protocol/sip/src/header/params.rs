@@ -58,6 +58,7 @@ impl<'a> Params<'a> {
 
 /// Returns the position of the equals sign of the first parameter, if any, and its end. Both separators are ASCII, so
 /// the parts between them are valid UTF-8.
+#[inline]
 fn first(text: &str) -> (Option<usize>, usize) {
     let text = text.as_bytes();
     let mut from = 0;

@@ -1,6 +1,7 @@
 //! Via (RFC 3261 §20.42, RFC 3581): the path of the response, and the transaction.
 
 use super::params::Params;
+use crate::digits::push_port;
 use crate::{host, lex};
 
 /// The beginning of a unique branch (RFC 3261 §8.1.1.7).
@@ -22,14 +23,7 @@ pub struct Via<'a> {
 impl<'a> Via<'a> {
     /// Parses one value. White space is allowed around every separator (RFC 4475 §3.1.1.1).
     pub fn parse(value: &'a [u8]) -> Option<Via<'a>> {
-        let value = std::str::from_utf8(value).ok()?;
-        let rest = match value.strip_prefix("SIP/2.0/") {
-            Some(rest) => rest,
-            None => behind_protocol(value)?,
-        };
-        let rest = rest.trim_ascii_start();
-        let end = rest.bytes().position(|byte| matches!(byte, b' ' | b'\t'))?;
-        let (transport, rest) = (&rest[..end], &rest[end + 1..]);
+        let (transport, rest) = split_transport(std::str::from_utf8(value).ok()?)?;
         let (sent_by, params) = rest.split_at(lex::find_any(rest.as_bytes(), [b';']).unwrap_or(rest.len()));
         let (host, port) = host::split_host_port(sent_by)?;
         if !lex::is_token(transport.as_bytes()) || !lex::quotes_are_closed(params.as_bytes()) {
@@ -38,6 +32,12 @@ impl<'a> Via<'a> {
         let mut via = Via { transport, host, port, branch: None, received: None, rport: None };
         Params::new(params).iter().for_each(|(name, value)| via.note(name, value));
         Some(via)
+    }
+
+    /// Returns the transport of a valid value, without parsing the rest.
+    pub fn transport_of(value: &'a [u8]) -> Option<&'a str> {
+        let (transport, _) = split_transport(std::str::from_utf8(value).ok()?)?;
+        Some(transport)
     }
 
     /// Returns the branch if it is unique (RFC 3261) and so identifies a transaction.
@@ -54,10 +54,11 @@ impl<'a> Via<'a> {
     /// Returns the address and port from which the request came, as its receiver saw them.
     pub fn source(&self) -> String {
         let host = self.received.unwrap_or(self.host);
-        match self.rport.flatten().or(self.port) {
-            Some(port) => [host, ":", &port.to_string()].concat(),
-            None => host.to_owned(),
-        }
+        let Some(port) = self.rport.flatten().or(self.port) else { return host.to_owned() };
+        let mut source = String::with_capacity(host.len() + ":65535".len());
+        source.push_str(host);
+        push_port(&mut source, port);
+        source
     }
 
     /// Stores a parameter that has a field. The first of each name is used.
@@ -71,6 +72,18 @@ impl<'a> Via<'a> {
             self.rport = self.rport.or(Some(value.and_then(|digits| digits.parse().ok())));
         }
     }
+}
+
+/// Returns the transport of a Via, and the text after it.
+#[inline]
+fn split_transport(value: &str) -> Option<(&str, &str)> {
+    let rest = match value.strip_prefix("SIP/2.0/") {
+        Some(rest) => rest,
+        None => behind_protocol(value)?,
+    };
+    let rest = rest.trim_ascii_start();
+    let end = rest.bytes().position(|byte| matches!(byte, b' ' | b'\t'))?;
+    Some((&rest[..end], &rest[end + 1..]))
 }
 
 /// Returns the part after `SIP/2.0/`, with any white space in it.

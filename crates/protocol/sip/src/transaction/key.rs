@@ -1,6 +1,7 @@
 //! Matches requests to transactions (RFC 3261 §17.2.3).
 
 use crate::header::{Name, Via};
+use crate::lex;
 use crate::message::Message;
 use crate::method::Method;
 use crate::secret::Secret;
@@ -29,7 +30,7 @@ impl TransactionKey {
         let Some(branch) = via.unique_branch() else {
             return TransactionKey::of_old_request(request, method, secret);
         };
-        let host = via.host.to_ascii_lowercase();
+        let host = lex::lower_case(via.host);
         let port = via.port.unwrap_or_default().to_be_bytes();
         let parts = [b"3261", branch.as_bytes(), host.as_bytes(), &port, method.as_bytes()];
         TransactionKey(u128::from_be_bytes(secret.fingerprint(&parts)))
