@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ::metrics::{counter, gauge};
+use ::metrics::counter;
 use arc_swap::ArcSwap;
 use futures_util::{Stream, StreamExt};
 use parking_lot::Mutex;
@@ -99,6 +99,8 @@ struct State {
     /// Whether billing was down, or slow, after the last call.
     is_down: bool,
     is_slow: bool,
+    /// Registered with their first values.
+    gauges: Option<metrics::LoadGauges>,
     health: Health,
     /// When billing was last called or tested.
     tried_at: Option<sip::Instant>,
@@ -167,6 +169,7 @@ impl Authoriser {
             next_recheck: sip::Instant(0),
             is_down: false,
             is_slow: false,
+            gauges: None,
             health: Health::default(),
             tried_at: None,
             is_unreached: false,
@@ -648,8 +651,9 @@ impl State {
             is_down,
             ..recent
         };
-        gauge!(metrics::CACHED_ACCOUNTS).set(self.cache.account_entries() as f64);
-        metrics::gauges(self.cache.len(), &load, self.breaker.state());
+        let gauges = self.gauges.get_or_insert_with(metrics::LoadGauges::registered);
+        gauges.show_cache(self.cache.len(), self.cache.account_entries());
+        gauges.show_calls(&load, self.breaker.state());
         load
     }
 }

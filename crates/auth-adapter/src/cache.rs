@@ -127,28 +127,32 @@ impl Answers {
             return self.remove_replaced(request, &key, answer);
         }
         let reports = self.reports;
+        let packed = answer.pack();
         if request.method != Method::Subscribe && answer.is_grant() && !answer.depends_on_digest {
             self.others.remove(&entry_key(&key));
-            return insert(&mut self.accounts, &key, answer, asked_at, reports);
+            return insert(&mut self.accounts, &key, &packed, asked_at, reports);
         }
         // An earlier grant would hide this answer.
         self.accounts.remove(&entry_key(&key));
-        insert(&mut self.others, &key, answer, asked_at, reports);
+        insert(&mut self.others, &key, &packed, asked_at, reports);
         if answer.is_marked()
             && let Some((own, without_digest)) = request.cover_key().zip(request.cover_key_without_digest())
         {
-            insert(&mut self.others, &own, answer, asked_at, reports);
-            let plain = answer.without_ha1s();
+            insert(&mut self.others, &own, &packed, asked_at, reports);
+            let plain = answer.without_ha1s().pack();
             insert(&mut self.others, &without_digest, &plain, asked_at, reports);
             if let Some(anchor) = anchor_key(request, answer) {
                 insert(&mut self.others, &anchor, &plain, asked_at, reports);
             }
         }
-        let Some((refresh, inferred)) = answer.for_refresh(request) else { return };
-        let is_in_log = request.message.records_grant && inferred.is_grant();
+        let Some(refresh) = answer.refresh_of(request) else { return };
+        let is_in_log = request.message.records_grant && answer.is_grant();
         // An earlier answer to the refresh is replaced in any case. An old denial would otherwise end the new subscription in an outage.
-        if !is_in_log || self.others.peek(&entry_key(&refresh.key())).is_some() {
-            insert(&mut self.others, &refresh.key(), &inferred, asked_at, NEVER_FRESH);
+        if is_in_log && self.others.peek(&entry_key(&refresh.key())).is_none() {
+            return;
+        }
+        if let Some(inferred) = answer.for_refresh(&refresh) {
+            insert(&mut self.others, &refresh.key(), &inferred.pack(), asked_at, NEVER_FRESH);
         }
     }
 
@@ -243,7 +247,7 @@ impl Answers {
 
     /// Removes the entries that `answer` would replace. In an outage they would otherwise grant what billing has since refused.
     fn remove_replaced(&mut self, request: &AuthorisationRequest, key: &CacheKey, answer: &CheckedResponse) {
-        let refresh = answer.for_refresh(request).map(|(refresh, _)| refresh.key());
+        let refresh = answer.refresh_of(request).map(|refresh| refresh.key());
         for key in once(key).chain(&refresh) {
             self.accounts.remove(&entry_key(key));
             self.others.remove(&entry_key(key));
@@ -280,8 +284,7 @@ impl Answers {
     }
 }
 
-fn insert(entries: &mut Entries, key: &CacheKey, answer: &CheckedResponse, asked_at: Instant, reports: u64) {
-    let packed = answer.pack();
+fn insert(entries: &mut Entries, key: &CacheKey, packed: &[u8], asked_at: Instant, reports: u64) {
     let mut known = entries.range(keys_of(&key.account)).take(MAX_COMPARED).map(|(_, entry)| &entry.answer);
     let equal = known.find(|known| ***known == *packed).cloned();
     drop(known);

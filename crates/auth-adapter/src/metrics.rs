@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ::metrics::{counter, gauge, histogram};
+use ::metrics::{Gauge, counter, gauge, histogram};
 use proto::v1::BillingLoad;
 use runtime::metric_list;
 
@@ -81,18 +81,49 @@ pub(crate) fn call(took: Duration, failure: Option<&'static str>) {
     }
 }
 
-pub(crate) fn gauges(cached: usize, load: &BillingLoad, breaker: State) {
-    gauge!(DOWN).set(f64::from(u8::from(load.is_down)));
-    gauge!(SLOW).set(f64::from(u8::from(load.is_slow)));
-    gauge!(CACHED).set(cached as f64);
-    gauge!(IN_FLIGHT).set(load.in_flight);
-    gauge!(IN_FLIGHT_LIMIT).set(load.in_flight_limit);
-    gauge!(QUEUED).set(load.queued);
-    gauge!(BREAKER).set(match breaker {
-        State::Closed { .. } => 0.0,
-        State::Probing => 1.0,
-        State::Open { .. } => 2.0,
-    });
+/// The gauges that are set before and after each call, so they are not looked up by name each time.
+pub(crate) struct LoadGauges {
+    cached: Gauge,
+    cached_accounts: Gauge,
+    down: Gauge,
+    slow: Gauge,
+    in_flight: Gauge,
+    in_flight_limit: Gauge,
+    queued: Gauge,
+    breaker: Gauge,
+}
+
+impl LoadGauges {
+    pub fn registered() -> LoadGauges {
+        LoadGauges {
+            cached: gauge!(CACHED),
+            cached_accounts: gauge!(CACHED_ACCOUNTS),
+            down: gauge!(DOWN),
+            slow: gauge!(SLOW),
+            in_flight: gauge!(IN_FLIGHT),
+            in_flight_limit: gauge!(IN_FLIGHT_LIMIT),
+            queued: gauge!(QUEUED),
+            breaker: gauge!(BREAKER),
+        }
+    }
+
+    pub fn show_cache(&self, entries: usize, account_entries: usize) {
+        self.cached.set(entries as f64);
+        self.cached_accounts.set(account_entries as f64);
+    }
+
+    pub fn show_calls(&self, load: &BillingLoad, breaker: State) {
+        self.down.set(f64::from(u8::from(load.is_down)));
+        self.slow.set(f64::from(u8::from(load.is_slow)));
+        self.in_flight.set(load.in_flight);
+        self.in_flight_limit.set(load.in_flight_limit);
+        self.queued.set(load.queued);
+        self.breaker.set(match breaker {
+            State::Closed { .. } => 0.0,
+            State::Probing => 1.0,
+            State::Open { .. } => 2.0,
+        });
+    }
 }
 
 pub(crate) fn login(succeeded: bool) {

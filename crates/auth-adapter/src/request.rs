@@ -130,13 +130,13 @@ impl AuthorisationRequest {
             return None;
         }
         let subject = [self.account.as_str(), &self.message.event, &self.message.watcher];
-        let [own, _] = fingerprint(&(KeyKind::Cover, subject, login));
+        let own = HASHERS[0].hash_one((KeyKind::Cover, subject, login));
         Some(self.key_of([self.cover_prefix(), own]))
     }
 
     /// Returns the first half of the fingerprints of all marks for the event, whatever their proof and their watcher.
     pub fn cover_prefix(&self) -> u64 {
-        fingerprint(&(KeyKind::Cover, &self.message.event))[0]
+        HASHERS[0].hash_one((KeyKind::Cover, &self.message.event))
     }
 
     fn key_of(&self, rest: Fingerprint) -> CacheKey {
@@ -210,7 +210,9 @@ fn fields(message: &AuthoriseRequest) -> impl Iterator<Item = &str> {
 }
 
 fn sane(field: &str) -> bool {
-    field.len() <= MAX_FIELD && !field.chars().any(char::is_control)
+    // Nearly all fields are printable ASCII. Without an early exit the compiler checks many bytes at once.
+    let is_printable = field.bytes().fold(true, |all, byte| all & matches!(byte, b' '..=b'~'));
+    field.len() <= MAX_FIELD && (is_printable || !field.chars().any(char::is_control))
 }
 
 #[cfg(test)]

@@ -21,6 +21,8 @@ const MAX_TENANT: usize = 64;
 /// The aliases of an account that reach managers; the rest is removed.
 pub const MAX_ADDRESSES: usize = 32;
 const FORBIDDEN: u32 = 403;
+/// The capacity for a packed answer with three HA1s and no aliases.
+const TYPICAL_PACKED: usize = 192;
 
 /// A response that may be sent to managers.
 #[derive(Clone, Debug, PartialEq)]
@@ -95,19 +97,18 @@ impl CheckedResponse {
         }
     }
 
-    /// Returns the refresh of a SUBSCRIBE, and what this answer to the SUBSCRIBE means for the refresh.
-    pub fn for_refresh(
-        &self,
-        request: &AuthorisationRequest,
-    ) -> Option<(AuthorisationRequest, CheckedResponse)> {
+    /// Returns the refresh of a SUBSCRIBE, if this answer to the SUBSCRIBE says anything about the refresh.
+    pub fn refresh_of(&self, request: &AuthorisationRequest) -> Option<AuthorisationRequest> {
         // Such a denial may be for a stranger's wrong password or login name, which must not end the dialogs of the account.
         if !self.is_grant() && request.proof() == Proof::Digest && is_bare(&self.response) {
             return None;
         }
-        let refresh = request.refresh(&self.response.identity)?;
-        let answer =
-            CheckedResponse::check(self.repeated(self.lifetime()), &refresh, Digests::Ignored).ok()?;
-        Some((refresh, answer))
+        request.refresh(&self.response.identity)
+    }
+
+    /// Returns what this answer means for the request that [`Self::refresh_of`] has returned.
+    pub fn for_refresh(&self, refresh: &AuthorisationRequest) -> Option<CheckedResponse> {
+        CheckedResponse::check(self.repeated(self.lifetime()), refresh, Digests::Ignored).ok()
     }
 
     pub fn is_grant(&self) -> bool {
@@ -154,13 +155,14 @@ impl CheckedResponse {
     /// Encodes the answer for the cache, without its `holder`. The HA1s are most of an answer, so they are stored as bytes.
     pub fn pack(&self) -> Vec<u8> {
         let mut response = AuthoriseResponse { holder: None, ..self.response.clone() };
-        let mut packed = vec![u8::from(self.depends_on_digest)];
+        let mut packed = Vec::with_capacity(TYPICAL_PACKED);
+        packed.push(u8::from(self.depends_on_digest));
         for ha1 in ha1s(&mut response).map(std::mem::take) {
-            let digit = |hex: u8| char::from(hex).to_digit(16).expect("`check` has accepted the HA1") as u8;
             packed.push((ha1.len() / 2) as u8);
-            packed.extend(ha1.as_bytes().chunks(2).map(|pair| digit(pair[0]) << 4 | digit(pair[1])));
+            let (pairs, _) = ha1.as_bytes().as_chunks();
+            packed.extend(pairs.iter().map(|[high, low]| digit_value(*high) << 4 | digit_value(*low)));
         }
-        packed.extend(response.encode_to_vec());
+        response.encode(&mut packed).expect("a vector grows");
         packed
     }
 
@@ -202,9 +204,9 @@ fn grant(
     mut response: AuthoriseResponse,
     request: &AuthorisationRequest,
 ) -> Result<AuthoriseResponse, InvalidResponse> {
-    response.ha1_md5 = ha1(&response.ha1_md5, 32).ok_or(InvalidResponse::Ha1)?;
-    response.ha1_sha256 = ha1(&response.ha1_sha256, 64).ok_or(InvalidResponse::Ha1)?;
-    response.ha1_sha512_256 = ha1(&response.ha1_sha512_256, 64).ok_or(InvalidResponse::Ha1)?;
+    response.ha1_md5 = ha1(response.ha1_md5, 32).ok_or(InvalidResponse::Ha1)?;
+    response.ha1_sha256 = ha1(response.ha1_sha256, 64).ok_or(InvalidResponse::Ha1)?;
+    response.ha1_sha512_256 = ha1(response.ha1_sha512_256, 64).ok_or(InvalidResponse::Ha1)?;
     let bare = is_bare(&response);
     let unproven = request.proof() == Proof::Digest && request.message.digest.is_none();
     match response.decision() {
@@ -240,9 +242,9 @@ fn denial(response: AuthoriseResponse, request: &AuthorisationRequest) -> Author
         decision: Decision::Deny.into(),
         sip_status,
         sip_reason: reason(&response.sip_reason),
-        ha1_md5: ha1(&response.ha1_md5, 32).unwrap_or_default(),
-        ha1_sha256: ha1(&response.ha1_sha256, 64).unwrap_or_default(),
-        ha1_sha512_256: ha1(&response.ha1_sha512_256, 64).unwrap_or_default(),
+        ha1_md5: ha1(response.ha1_md5, 32).unwrap_or_default(),
+        ha1_sha256: ha1(response.ha1_sha256, 64).unwrap_or_default(),
+        ha1_sha512_256: ha1(response.ha1_sha512_256, 64).unwrap_or_default(),
         cache_seconds: response.cache_seconds,
         unknown_account: response.unknown_account,
         unknown_presentity: response.unknown_presentity,
@@ -265,6 +267,9 @@ fn other_address(main: &str, requested: Option<&PresentityKey>) -> Result<String
 
 /// Returns the first [`MAX_ADDRESSES`] valid addresses, each once, without the main address.
 fn aliases(addresses: &[String], identity: &str, request: &AuthorisationRequest) -> Vec<String> {
+    if addresses.is_empty() {
+        return Vec::new();
+    }
     let mut seen = BTreeSet::from([PresentityKey::of(identity).unwrap_or_else(|| request.account.clone())]);
     let valid = addresses.iter().filter_map(|address| PresentityKey::of(address));
     valid
@@ -287,10 +292,17 @@ fn ha1s(response: &mut AuthoriseResponse) -> [&mut String; 3] {
     [&mut response.ha1_md5, &mut response.ha1_sha256, &mut response.ha1_sha512_256]
 }
 
+/// Returns the value of a digit that [`ha1`] has returned.
+fn digit_value(digit: u8) -> u8 {
+    debug_assert!(matches!(digit, b'0'..=b'9' | b'a'..=b'f'), "`check` has accepted the HA1");
+    if digit <= b'9' { digit - b'0' } else { digit - b'a' + 10 }
+}
+
 /// Returns the HA1 in lower case; `None` if it is invalid.
-fn ha1(hex: &str, digits: usize) -> Option<String> {
+fn ha1(mut hex: String, digits: usize) -> Option<String> {
     let valid = hex.is_empty() || hex.len() == digits && hex.bytes().all(|byte| byte.is_ascii_hexdigit());
-    valid.then(|| hex.to_ascii_lowercase())
+    hex.make_ascii_lowercase();
+    valid.then_some(hex)
 }
 
 /// Removes characters that are invalid in a status line.
