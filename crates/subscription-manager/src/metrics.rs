@@ -1,9 +1,9 @@
 //! The metrics of a manager.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use metrics::{Counter, Gauge, Histogram, counter, gauge, histogram};
@@ -128,6 +128,8 @@ pub struct Meters {
     publish_to_notify: Histogram,
     delivered: Counter,
     ok: Counter,
+    /// Registered at the first 401, so that a server without passwords has no such series.
+    challenges: OnceLock<Counter>,
     tally: Arc<Tally>,
     /// One command at a time is timed, from its proposal on.
     timed: Option<(Ticket, Instant)>,
@@ -174,6 +176,7 @@ impl Meters {
             publish_to_notify: histogram!(PUBLISH_TO_NOTIFY),
             delivered: notify_outcomes(Disposition::Delivered),
             ok: responses("200"),
+            challenges: OnceLock::new(),
             tally,
             timed: None,
             commit_time: 0,
@@ -224,6 +227,7 @@ impl Meters {
         };
         match status {
             "200" => self.ok.increment(1),
+            "401" => self.challenges.get_or_init(|| responses(status)).increment(1),
             _ => responses(status).increment(1),
         }
         if !status.starts_with('1') && !answers_ping(response) {

@@ -122,7 +122,7 @@ impl Billing {
         if let Proof::Digest(digest) = &question.proof
             && !self.keeps_secrets
         {
-            answer.ha1_md5 = ha1(Algorithm::Md5, &digest.username, &digest.realm, PASSWORD);
+            answer.ha1_md5 = ha1(Algorithm::Md5, digest.username(), digest.realm(), PASSWORD);
             if decision == BillingDecision::Allow {
                 answer.decision = BillingDecision::Verify;
             }

@@ -235,9 +235,12 @@ impl Billing {
         question.records_grant = cx.shard.level().has(Capability::Grants);
         let siblings = (mark_use != MarkUse::None).then(|| Siblings::of(&purpose, &question));
         let is_recheck = matches!(purpose, AuthorisationPurpose::Recheck { .. });
-        let source = purpose.source().to_owned();
+        let waits = mark_use == MarkUse::Waits
+            && siblings.as_ref().is_some_and(|siblings| self.firsts.contains_key(siblings));
         let priority = purpose.priority();
-        let asked = instead.unwrap_or_else(|| question.clone());
+        // In a burst most keys wait, and their questions need no copy.
+        let sent =
+            (!waits).then(|| (instead.unwrap_or_else(|| question.clone()), purpose.source().to_owned()));
         let question = Box::new(question);
         let lent = match attempt {
             Attempt::Uncovered(lent) => Some(lent),
@@ -251,18 +254,18 @@ impl Billing {
             lent,
         });
         match siblings.map(|siblings| self.firsts.entry(siblings)) {
-            Some(Entry::Occupied(mut first)) if mark_use == MarkUse::Waits => {
+            Some(Entry::Occupied(mut first)) if waits => {
                 first.get_mut().waiting.push(ticket);
                 if first.get().is_queued {
                     send_trying(cx.outbox, ticket);
                 }
-                return None;
             }
             Some(Entry::Vacant(place)) => {
                 _ = place.insert(FirstQuestion { ticket, waiting: Vec::new(), is_queued: false })
             }
             _ => {}
         }
+        let (asked, source) = sent?;
         if is_recheck {
             cx.outbox.count(MetricEvent::AskedAgain);
         }

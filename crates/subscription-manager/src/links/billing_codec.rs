@@ -5,9 +5,7 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use placement::PresentityKey;
-use presence_agent::auth::{
-    Authorisation, AuthorisationRequest, BillingDecision, Digest, Invalidated, Proof,
-};
+use presence_agent::auth::{Authorisation, AuthorisationRequest, BillingDecision, Invalidated, Proof};
 use proto::v1;
 
 /// The longest tenant name of `auth.proto`, in bytes. Replicas store it with each subscription.
@@ -42,18 +40,11 @@ pub fn question(question: AuthorisationRequest, source: String, deadline: Durati
         }
         Proof::Digest(digest) => v1::AuthoriseRequest {
             proof: v1::Proof::Digest.into(),
-            account: PresentityKey::claim(&digest.username, &request.realm),
-            digest: Some(self::digest(*digest)),
+            account: PresentityKey::claim(digest.username(), &request.realm),
+            digest: Some(digest.message()),
             ..request
         },
     }
-}
-
-fn digest(digest: Digest) -> v1::Digest {
-    let Digest { username, realm, nonce, uri, response, algorithm, cnonce, nc, qop, method, body_hash } =
-        digest;
-    let algorithm = algorithm.to_owned();
-    v1::Digest { username, realm, nonce, uri, response, algorithm, cnonce, nc, qop, method, body_hash }
 }
 
 /// HA1s that match no password, for accounts that do not exist. With them an unknown account has the same response,

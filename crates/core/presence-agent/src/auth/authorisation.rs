@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use placement::PresentityKey;
 use presence::package;
+use proto::v1;
 use sip::digest::{self, Algorithm, Credentials};
 
 use crate::requests::responses::Refusal;
 use crate::requests::subscribe::Grant;
 use crate::shard::WatcherStatus;
+use crate::values::texts::Texts;
 
 /// A request to the auth-adapter.
 #[derive(Clone, Debug, PartialEq)]
@@ -59,23 +61,11 @@ pub enum Proof {
 }
 
 /// Digest credentials with a valid nonce, as the client sent them.
-#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct Digest {
-    /// As the client wrote it, because the HA1 contains it in this form.
-    pub username: String,
-    pub realm: String,
-    pub nonce: String,
-    pub uri: String,
-    pub response: String,
-    /// "MD5", "SHA-256" or "SHA-512-256".
-    pub algorithm: &'static str,
-    pub cnonce: String,
-    pub nc: String,
-    pub qop: String,
-    /// The method in the digest.
-    pub method: String,
-    /// Only for auth-int.
-    pub body_hash: String,
+    algorithm: Algorithm,
+    /// User name, realm, nonce, uri, response, cnonce, nc, qop, method, and for auth-int the hash of the body.
+    texts: Texts<10>,
 }
 
 #[derive(Clone, Default, PartialEq)]
@@ -236,43 +226,65 @@ impl Digest {
         let integrity = credentials.qop.is_some_and(|qop| qop.eq_ignore_ascii_case("auth-int"));
         let body_hash =
             if integrity { digest::body_hash(credentials.algorithm, body) } else { String::new() };
-        Digest {
-            username: credentials.username.to_string(),
-            realm: credentials.realm.to_string(),
-            nonce: credentials.nonce.to_string(),
-            uri: credentials.uri.to_string(),
-            response: credentials.response.to_ascii_lowercase(),
-            algorithm: credentials.algorithm.as_str(),
-            cnonce: credentials.cnonce.unwrap_or_default().to_owned(),
-            nc: credentials.nc.unwrap_or_default().to_owned(),
-            qop: credentials.qop.unwrap_or_default().to_owned(),
-            method: method.to_owned(),
-            body_hash,
-        }
+        let texts = Texts::new([
+            &credentials.username,
+            &credentials.realm,
+            &credentials.nonce,
+            &credentials.uri,
+            &sip::lower_case(&credentials.response),
+            credentials.cnonce.unwrap_or_default(),
+            credentials.nc.unwrap_or_default(),
+            credentials.qop.unwrap_or_default(),
+            method,
+            &body_hash,
+        ]);
+        Digest { algorithm: credentials.algorithm, texts }
+    }
+
+    /// Returns the user name as the client wrote it, because the HA1 contains it in this form.
+    pub fn username(&self) -> &str {
+        self.texts.get(0)
+    }
+
+    pub fn realm(&self) -> &str {
+        self.texts.get(1)
+    }
+
+    /// Returns the digest as `auth.proto` has it.
+    pub fn message(&self) -> v1::Digest {
+        let [username, realm, nonce, uri, response, cnonce, nc, qop, method, body_hash] =
+            self.texts.all().map(String::from);
+        let algorithm = self.algorithm.as_str().to_owned();
+        v1::Digest { username, realm, nonce, uri, response, algorithm, cnonce, nc, qop, method, body_hash }
     }
 
     /// Returns the credentials from which [`Self::new`] has made this digest, so that their header is parsed only once.
-    pub(crate) fn credentials(&self) -> Option<Credentials<'_>> {
-        let [qop, nc, cnonce] = [&self.qop, &self.nc, &self.cnonce]
-            .map(|text| Some(text.as_str()).filter(|text| !text.is_empty()));
-        Some(Credentials {
-            username: self.username.as_str().into(),
-            realm: self.realm.as_str().into(),
-            nonce: self.nonce.as_str().into(),
-            uri: self.uri.as_str().into(),
-            response: self.response.as_str().into(),
-            algorithm: Algorithm::parse(self.algorithm)?,
+    pub(crate) fn credentials(&self) -> Credentials<'_> {
+        let [username, realm, nonce, uri, response, cnonce, nc, qop, ..] = self.texts.all();
+        let [qop, nc, cnonce] = [qop, nc, cnonce].map(|text| Some(text).filter(|text| !text.is_empty()));
+        Credentials {
+            username: username.into(),
+            realm: realm.into(),
+            nonce: nonce.into(),
+            uri: uri.into(),
+            response: response.into(),
+            algorithm: self.algorithm,
             qop,
             nc,
             cnonce,
-        })
+        }
+    }
+
+    /// Iterates over all that distinguishes this digest from another one.
+    pub(crate) fn parts(&self) -> impl Iterator<Item = &str> {
+        self.texts.all().into_iter().chain([self.algorithm.as_str()])
     }
 }
 
 // The digest is left out: with its nonce it allows an offline search for the password.
 impl fmt::Debug for Digest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Digest {{ {} }}", self.username)
+        write!(f, "Digest {{ {} }}", self.username())
     }
 }
 
@@ -380,7 +392,7 @@ mod tests {
     use super::*;
 
     fn digest() -> Proof {
-        Proof::Digest(Box::default())
+        Proof::Digest(Box::new(Digest { algorithm: Algorithm::Md5, texts: Texts::new([""; 10]) }))
     }
 
     fn question(method: &'static str, proof: Proof) -> AuthorisationRequest {

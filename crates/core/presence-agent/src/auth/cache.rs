@@ -23,6 +23,9 @@ pub(crate) struct AuthorisationCache {
     answers: Cache<Key, Entry>,
     fingerprints: Secret,
     next_sweep: Instant,
+    /// Until then an answer for a single digest may be valid. Most billing systems return HA1s, and then the key of a digest, which is the
+    /// longest one, is never computed.
+    digests_until: Instant,
 }
 
 /// The hash of the account, and the fingerprint of the subject with the [`Basis`].
@@ -66,7 +69,7 @@ const MAX_COMPARED: usize = 8;
 impl AuthorisationCache {
     pub fn new(capacity: usize, secret: &Secret) -> AuthorisationCache {
         let (answers, fingerprints) = (Cache::new(capacity), secret.derive("answers"));
-        AuthorisationCache { answers, fingerprints, next_sweep: Instant(0) }
+        AuthorisationCache { answers, fingerprints, next_sweep: Instant(0), digests_until: Instant(0) }
     }
 
     /// Returns the answer to this question, with its remaining lifetime.
@@ -93,7 +96,10 @@ impl AuthorisationCache {
                     of_user.as_ref().is_none_or(Authorisation::has_secret),
                     "an answer without an HA1 counts for one digest only"
                 );
-                of_user.or_else(|| find(Basis::Digest(digest)))
+                if of_user.is_none() && now < self.digests_until {
+                    return find(Basis::Digest(digest));
+                }
+                of_user
             }
         }
     }
@@ -145,6 +151,7 @@ impl AuthorisationCache {
                 [Some(Basis::Account), Some(Basis::Secret(digest))]
             }
             Proof::Digest(digest) => {
+                self.digests_until = self.digests_until.max(now + authorisation.cache);
                 let is_proven =
                     matches!(authorisation.decision, BillingDecision::Allow | BillingDecision::Pending);
                 [is_proven.then_some(Basis::Account), Some(Basis::Digest(digest))]
@@ -198,25 +205,20 @@ impl AuthorisationCache {
 
     /// `subject` begins with the account.
     fn key_of(&self, subject: [&str; 4], basis: Basis<'_>) -> Key {
-        let proof: &[&str] = match basis {
-            Basis::Account => &[],
-            Basis::Secret(digest) => &[&digest.username, &digest.realm],
-            Basis::Digest(Digest {
-                username,
-                realm,
-                nonce,
-                uri,
-                response,
-                algorithm,
-                cnonce,
-                nc,
-                qop,
-                method,
-                body_hash,
-            }) => &[username, realm, nonce, uri, response, algorithm, cnonce, nc, qop, method, body_hash],
+        let parts = subject.map(str::as_bytes);
+        let fingerprint = match basis {
+            Basis::Account => self.fingerprints.fingerprint(&parts),
+            Basis::Secret(digest) => {
+                let [account, method, event, presentity] = parts;
+                let [username, realm] = [digest.username(), digest.realm()].map(str::as_bytes);
+                self.fingerprints.fingerprint(&[account, method, event, presentity, username, realm])
+            }
+            Basis::Digest(digest) => {
+                let parts: Vec<_> = parts.into_iter().chain(digest.parts().map(str::as_bytes)).collect();
+                self.fingerprints.fingerprint(&parts)
+            }
         };
-        let parts: Vec<_> = subject.iter().chain(proof).map(|part| part.as_bytes()).collect();
-        (placement::hash(subject[0].as_bytes()), self.fingerprints.fingerprint(&parts))
+        (placement::hash(subject[0].as_bytes()), fingerprint)
     }
 }
 
@@ -260,7 +262,9 @@ mod tests {
     }
 
     fn digest(response: &str) -> Proof {
-        Proof::Digest(Box::new(Digest { response: response.into(), ..Digest::default() }))
+        let header = format!("Digest username=a, realm=lab.test, nonce=n, uri=u, response=\"{response}\"");
+        let credentials = sip::digest::Credentials::parse(header.as_bytes()).unwrap();
+        Proof::Digest(Box::new(Digest::new(&credentials, "PUBLISH", b"")))
     }
 
     fn authorisation(decision: BillingDecision, ha1: &str) -> Authorisation {

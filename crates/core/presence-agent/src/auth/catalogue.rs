@@ -48,7 +48,7 @@ fn of_account(catalogue: &Catalogue, question: &AuthorisationRequest, person: &P
     let (Subject { presentity: requested, .. }, account) =
         (&question.subject, person.account.clone().unwrap_or_default());
     let [ha1_md5, ha1_sha256, ha1_sha512_256] = match &question.proof {
-        Proof::Digest(digest) => catalogue::ha1s(&account, &digest.username),
+        Proof::Digest(digest) => catalogue::ha1s(&account, digest.username()),
         _ => Default::default(),
     };
     let is_own = |name: &String| {

@@ -35,7 +35,7 @@ pub(crate) fn denial(env: &Environment, question: &AuthorisationRequest) -> Opti
     let (user, _) = account.split_once('@')?;
     // Only a client that has proved the password gets the reason, so the denial has the HA1s.
     let ha1 = |algorithm| match &question.proof {
-        Proof::Digest(digest) => ha1(algorithm, &digest.username, &digest.realm, &password(user)),
+        Proof::Digest(digest) => ha1(algorithm, digest.username(), digest.realm(), &password(user)),
         _ => String::new(),
     };
     Some(Authorisation {

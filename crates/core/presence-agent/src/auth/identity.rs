@@ -85,7 +85,7 @@ impl Authenticator {
                 let account = PresentityKey::of_username(&credentials.username, realm, sender);
                 let digest = Digest::new(&credentials, request.method_text(), &request.body());
                 Ok(Claim {
-                    account: account.ok_or(Refusal::WrongCredentials)?.to_string(),
+                    account: account.ok_or(Refusal::WrongCredentials)?.as_str().to_owned(),
                     proof: Proof::Digest(Box::new(digest)),
                 })
             }
@@ -119,7 +119,7 @@ impl Authenticator {
         };
         let account = PresentityKey::of_username(&credentials.username, realm, None);
         Ok(Claim {
-            account: account.ok_or(Refusal::WrongCredentials)?.to_string(),
+            account: account.ok_or(Refusal::WrongCredentials)?.as_str().to_owned(),
             proof: Proof::Digest(Box::new(Digest::new(&credentials, &request.method, b""))),
         })
     }
@@ -191,9 +191,7 @@ impl Authenticator {
         }
         evaluate(question, authorisation, || {
             let Proof::Digest(digest) = &question.proof else { return false };
-            digest
-                .credentials()
-                .is_some_and(|sent| authorisation.matches(&sent, request.method_text(), &request.body()))
+            authorisation.matches(&digest.credentials(), request.method_text(), &request.body())
         })
     }
 
@@ -298,11 +296,11 @@ impl Authenticator {
     }
 
     /// Returns the accepted algorithms in the order of their challenges.
-    fn offered(&self, request: &Message) -> Vec<Algorithm> {
-        let mut offered = self.accepted(request).to_vec();
+    fn offered(&self, request: &Message) -> Cow<'_, [Algorithm]> {
+        let mut offered = Cow::Borrowed(self.accepted(request));
         if is_over_websocket(request) {
             // Browser clients (JsSIP, SIP.js) use the last of several challenges and support MD5 only.
-            offered.sort_by_key(|algorithm| *algorithm == Algorithm::Md5);
+            offered.to_mut().sort_by_key(|algorithm| *algorithm == Algorithm::Md5);
         }
         offered
     }
@@ -310,8 +308,8 @@ impl Authenticator {
 
 /// Returns whether the phone's own Via names WebSocket (RFC 7118 section 5.3).
 fn is_over_websocket(request: &Message) -> bool {
-    let phone = request.values(Name::Via).last().and_then(Via::parse);
-    phone.is_some_and(|via| ["WS", "WSS"].iter().any(|name| via.transport.eq_ignore_ascii_case(name)))
+    let transport = request.values(Name::Via).last().and_then(Via::transport_of);
+    transport.is_some_and(|transport| ["WS", "WSS"].iter().any(|name| transport.eq_ignore_ascii_case(name)))
 }
 
 /// Returns the realm of a challenge: the sender's domain if it is served here, else that of the resource.
@@ -399,7 +397,7 @@ mod tests {
         };
 
         for via in ["WS", "wss"] {
-            assert_eq!(authenticator.offered(&forwarded(via)), [Algorithm::Sha256, Algorithm::Md5], "{via}");
+            assert_eq!(*authenticator.offered(&forwarded(via)), [Algorithm::Sha256, Algorithm::Md5], "{via}");
         }
         assert_eq!(authenticator.offered(&forwarded("UDP")), both);
     }
@@ -420,6 +418,7 @@ mod tests {
             assert!(asks("bobpw", authorisation.clone()) && !asks("wrong", authorisation));
         }
         let Proof::Digest(digest) = &question.proof else { panic!("no digest") };
+        let digest = digest.message();
         let client = Credentials {
             username: "bob".into(),
             realm: REALM.into(),

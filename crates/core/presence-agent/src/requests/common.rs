@@ -4,6 +4,7 @@ use std::net::Ipv4Addr;
 
 use placement::{PresentityKey, Slot};
 use presence::package;
+use sip::digits::push_port;
 use sip::{CheckedHeaders, Message, Method, Name, Scheme, Signed, Transport, Uri, Via};
 
 use crate::config::Expires;
@@ -110,10 +111,11 @@ pub(crate) fn own_contact(request: &Message, presentity: &PresentityKey) -> Stri
     let Some(uri) = public.and_then(|uri| Uri::parse(uri).ok()) else {
         return ["sip:", presentity.domain()].concat();
     };
-    let mut contact = [if uri.scheme == Scheme::Sips { "sips:" } else { "sip:" }, uri.host].concat();
+    let mut contact = String::with_capacity(uri.host.len() + "sips::65535;transport=tcp".len());
+    contact.push_str(if uri.scheme == Scheme::Sips { "sips:" } else { "sip:" });
+    contact.push_str(uri.host);
     if let Some(port) = uri.port {
-        contact.push(':');
-        contact.push_str(&port.to_string());
+        push_port(&mut contact, port);
     }
     if let Some(transport) = uri.params.get("transport").flatten() {
         contact.push_str(";transport=");

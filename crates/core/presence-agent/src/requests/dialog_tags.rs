@@ -9,7 +9,8 @@
 
 use placement::{ClusterId, Slot};
 use presence::repeat::{IdempotencyKey, RequestId};
-use sip::{CheckedHeaders, Message, Name, RequestKeys, Secret, hex};
+use sip::digits::push_hex;
+use sip::{CheckedHeaders, Message, Name, RequestKeys, Secret, hex, push_hex_bytes};
 
 #[derive(Clone, Debug)]
 pub struct DialogTags {
@@ -48,10 +49,13 @@ impl DialogTags {
 
     /// Returns the tag of the dialog that `request` creates in `slot`.
     pub fn dialog_tag(&self, slot: Slot, request: &RequestId, call_id: &str, from_tag: &str) -> String {
-        let mut tag = format!("{slot}-{}", hex(&request.key.0[..8]));
+        let mut tag = String::with_capacity(TAG_LENGTH);
+        push_hex(&mut tag, slot.number().into(), 3);
+        tag.push('-');
+        push_hex_bytes(&mut tag, &request.key.0[..8]);
         let seal = self.seal.sign(&[tag.as_bytes(), call_id.as_bytes(), from_tag.as_bytes()]);
         tag.push('-');
-        tag.push_str(&hex(&seal[..SEAL]));
+        push_hex_bytes(&mut tag, &seal[..SEAL]);
         tag
     }
 
@@ -72,6 +76,8 @@ impl DialogTags {
 
 /// The length of the signature in bytes.
 const SEAL: usize = 8;
+/// The digits of the slot, the request hash and the signature, with their hyphens.
+const TAG_LENGTH: usize = 3 + 1 + 16 + 1 + 2 * SEAL;
 
 #[cfg(test)]
 mod tests {

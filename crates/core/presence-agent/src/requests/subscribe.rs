@@ -25,6 +25,7 @@ use crate::shard::{
     Dialog, DialogFields, Level, PRESENCE_OF_LINPHONE, STORED, SharedValues, WatcherStatus, route_uri,
     route_user,
 };
+use crate::values::texts::Texts;
 
 #[derive(Debug)]
 pub(crate) struct SubscribeRequest {
@@ -73,14 +74,9 @@ pub(crate) struct SubscribeRequest {
     event_id: String,
 }
 
-/// The parties of the dialog as the request names them.
-#[derive(Debug, Default)]
-pub(crate) struct Parties {
-    local_party: String,
-    remote_party: String,
-    remote_tag: String,
-    remote_target: String,
-}
+/// The parties of the dialog as the request names them: the URIs in To and From, the tag in From, and the target in Contact.
+#[derive(Debug)]
+struct Parties(Texts<4>);
 
 /// What billing granted. The default leaves a dialog unchanged.
 #[derive(Debug, Default)]
@@ -120,7 +116,7 @@ impl SubscribeRequest {
     /// Returns whether a dialog has a Contact at the same host. A restart may change the port of a phone, but rarely its address.
     pub fn has_host_of(&self, dialog: &Dialog) -> bool {
         let host = |target| Uri::parse(target).ok().map(|uri| uri.host);
-        host(&self.parties.remote_target) == host(dialog.remote_target())
+        host(self.remote_target()) == host(dialog.remote_target())
     }
 
     /// `known` is the dialog of the request if this node has it.
@@ -167,12 +163,7 @@ impl SubscribeRequest {
         };
         let contact = own_contact(request, &presentity);
         let event_id = event.id.unwrap_or_default().to_owned();
-        let parties = Parties {
-            local_party: to.uri.to_owned(),
-            remote_party: from.uri.to_owned(),
-            remote_tag: from_tag.to_owned(),
-            remote_target: uri::in_request(target).into_owned(),
-        };
+        let parties = Parties(Texts::new([to.uri, from.uri, from_tag, &uri::in_request(target)]));
         let has_list_body = list_body::is_present(request, package)?;
         if has_list_body && known.is_some_and(|dialog| !dialog.is_list()) {
             return Err(Refusal::bad("Dialog Is Not For A List"));
@@ -235,7 +226,8 @@ impl SubscribeRequest {
 
     /// Replaces the requested address by the main address of its user.
     pub fn set_presentity(&mut self, main: PresentityKey) {
-        let to = PresentityKey::of_uri_in(&self.parties.local_party, main.domain());
+        let [local_party, ..] = self.parties.0.all();
+        let to = PresentityKey::of_uri_in(local_party, main.domain());
         self.is_by_alias |= main != self.presentity && to.as_ref() == Some(&self.presentity);
         self.presentity = main;
     }
@@ -281,12 +273,13 @@ impl SubscribeRequest {
 
     /// Returns the address to which NOTIFYs are sent.
     pub fn remote_target(&self) -> &str {
-        &self.parties.remote_target
+        let [.., remote_target] = self.parties.0.all();
+        remote_target
     }
 
     /// Returns the command that records this subscription with the owner `owner`.
     pub fn command(&self, request: &Message, idempotency_key: Bytes, owner: NodeId) -> v1::Subscribe {
-        let Parties { local_party, remote_party, remote_tag, remote_target } = &self.parties;
+        let [local_party, remote_party, remote_tag, remote_target] = self.parties.0.all();
         let routes = request.values(Name::RecordRoute);
         let event = self.event_in_notify(request);
         let fields = DialogFields {

@@ -89,7 +89,8 @@ impl Senders {
         let watcher = sender.filter(|_| is_watcher);
         // A list is no presentity. Its entries are authorised one by one.
         let is_list = matches!(intent, Intent::Subscribe(subscribe) if subscribe.is_list());
-        let presentity = if is_list { claim.account.clone() } else { intent.presentity().to_string() };
+        let presentity =
+            if is_list { claim.account.clone() } else { intent.presentity().as_str().to_owned() };
         let subject = Subject {
             account: claim.account,
             method: intent.authorised_method(request),

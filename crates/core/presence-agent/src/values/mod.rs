@@ -7,6 +7,7 @@ pub(crate) mod next_hop;
 pub(crate) mod proxy_ways;
 pub(crate) mod stored_call_rules;
 pub(crate) mod tenants;
+pub(crate) mod texts;
 
 use std::time::Duration;
 
