@@ -1,9 +1,12 @@
 //! The replica's end of a stream: another manager uses a group whose agent is at this one.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use placement::{GroupId, timeouts};
 use presence_agent::LinkId;
+use presence_agent::exchange::FeedUpdate;
+use presence_agent::shard::Subscription;
 use sip::Instant;
 
 use crate::backlog::Backlog;
@@ -57,7 +60,9 @@ impl ReplicaStream {
     pub fn poll(&mut self, outputs: &mut Outputs) -> Vec<FromReplica> {
         self.unread_for = Duration::ZERO;
         let mut messages = std::mem::take(&mut self.unsent);
-        messages.extend(self.backlog.take_piece().map(FromReplica::Feed));
+        if let Some(piece) = self.backlog.take_piece() {
+            messages.push(FromReplica::Feed(piece.into_iter().map(for_other_manager).collect()));
+        }
         if !self.backlog.is_empty() {
             self.wake(outputs);
         }
@@ -89,6 +94,14 @@ impl ReplicaStream {
     pub fn wake(&self, outputs: &mut Outputs) {
         outputs.wake(RouterWakeup::Stream(self.id));
     }
+}
+
+/// Replaces a subscription to a list by its outline. Every manager gets the lists of the whole cluster, and the routes and the entries
+/// would take most of their memory and traffic.
+fn for_other_manager(update: FeedUpdate) -> FeedUpdate {
+    let FeedUpdate::ListSubscription(id, Some(list)) = update else { return update };
+    let outline = Subscription { dialog: list.dialog.outline_of_list(), ..*list };
+    FeedUpdate::ListSubscription(id, Some(Arc::new(outline)))
 }
 
 /// Returns whether a request with this link came from another manager, so that its response goes to

@@ -496,7 +496,7 @@ impl Router {
             match update {
                 FeedUpdate::Changed(key) => changed.push(key.clone()),
                 FeedUpdate::AllChanged | FeedUpdate::Complete { .. } => has_all_changed = true,
-                // Every manager knows every list, but needs only the watches in its own groups. For a new agent all feeds begin again.
+                // Every manager gets every list, but needs only the watches in its own groups. For a new agent all feeds begin again.
                 FeedUpdate::ListSubscription(_, Some(subscription)) => {
                     let has_agent = |slot| self.agents.contains_key(&self.routes.slots.group_of(slot));
                     Arc::make_mut(subscription).dialog.keep_watches_in(has_agent);

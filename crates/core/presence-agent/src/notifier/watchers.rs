@@ -19,7 +19,8 @@ use crate::values::next_hop::NextHop;
 /// The watches of all lists whose presentities belong to this group.
 #[derive(Debug, Default)]
 pub(crate) struct ListWatchers {
-    /// The live subscriptions to lists, each with the main addresses of its watches.
+    /// The live subscriptions to lists of this group, and those of other groups that have a watch here. Each with the main addresses of
+    /// these watches.
     lists: BTreeMap<SubscriptionId, (Arc<Subscription>, Box<[PresentityKey]>)>,
     /// Billing's decision about each watch.
     index: BTreeMap<(PresentityKey, SubscriptionId), WatcherStatus>,
@@ -95,8 +96,11 @@ impl ListWatchers {
             }
         }
         self.changed.extend(changed.iter().cloned());
-        self.lists
-            .extend(subscription.map(|subscription| (id, (subscription, watches.into_keys().collect()))));
+        // Without this condition each agent would hold the lists of the whole cluster. Its own lists are needed for its feed.
+        let is_needed = !watches.is_empty() || env.slots.group_of(id.slot()) == env.config.group;
+        if let Some(subscription) = subscription.filter(|_| is_needed) {
+            self.lists.insert(id, (subscription, watches.into_keys().collect()));
+        }
         changed
     }
 

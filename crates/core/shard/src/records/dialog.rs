@@ -218,6 +218,24 @@ impl Dialog {
         Dialog::made_of(&fields, routes, self.shared.clone(), self.numbers)
     }
 
+    /// Returns only what the groups of a list's entries need: who watches, and the watches. No NOTIFY can be written from the result.
+    pub fn outline_of_list(&self) -> Dialog {
+        let SharedValues { event, tenant, .. } = self.shared.values();
+        let shared = SharedValues { event, tenant, ..SharedValues::default() };
+        let fields = DialogFields {
+            call_id: self.call_id(),
+            watcher: self.watcher(),
+            shared,
+            entries: IN_EXTENSIONS,
+            ..DialogFields::default()
+        };
+        let extensions = v1::DialogExtensions { watches: self.watches().to_vec(), ..Default::default() };
+        let routes = Arc::new(Routes::new(&[]));
+        let outline = Dialog::made_of(&fields, routes, Arc::new(SharedHeaders::new(shared)), self.numbers);
+        // Only a dialog near the limit of 64 KiB can have an outline that is too long.
+        outline.map_or_else(|| self.clone(), |outline| outline.with_extensions(Some(Arc::new(extensions))))
+    }
+
     pub(crate) fn is_same_usage(&self, other: &Dialog) -> bool {
         fn usage(of: &Dialog) -> [&str; 6] {
             [of.call_id(), of.local_tag(), of.remote_tag(), of.event(), of.event_id(), of.watcher()]
@@ -534,6 +552,20 @@ mod tests {
             "From: <sip:alice@lab.test>;tag=000-ours\r\nTo: <sip:bob@lab.test>;tag=theirs\r\nCall-ID: call\r\n"
         );
         assert_eq!(dialog.shared_lines(), "Contact: <sip:192.0.2.1:5060>\r\nEvent: presence");
+    }
+
+    #[test]
+    fn the_outline_of_a_list_names_its_watcher_and_its_watches_and_lacks_the_way_to_the_phone() {
+        let mut list = dialog(&DialogFields { entries: "a@lab.test b@lab.test", ..requested() });
+        let billing = WatcherStatus::Active.into();
+        list.set_watches(vec![v1::Watch { entry: "a@lab.test".into(), billing, ..v1::Watch::default() }]);
+
+        let outline = Dialog::of(&list.outline_of_list().record(Level::HIGHEST)).unwrap();
+
+        let names = [outline.watcher(), outline.event(), outline.call_id(), outline.tenant()];
+        assert_eq!(names, ["bob@lab.test", "presence", "call", "acme"]);
+        assert_eq!((outline.is_list(), outline.watches()), (true, list.watches()));
+        assert_eq!((outline.route_lines(), outline.remote_target(), outline.entries()), ("", "", "+"));
     }
 
     #[test]

@@ -74,10 +74,10 @@ impl Dialog {
     pub(crate) fn set_watches(&mut self, changes: Vec<v1::Watch>) -> bool {
         let all = self.watches().iter().cloned().chain(changes);
         let by_entry: BTreeMap<_, _> = all.map(|watch| (watch.entry.clone(), watch)).collect();
-        let watches: Vec<_> = by_entry
-            .into_values()
-            .filter(|watch| WatcherStatus::from(watch.billing()) != WatcherStatus::Undecided)
-            .collect();
+        let mut watches: Vec<_> = by_entry.into_values().collect();
+        watches.retain(|watch| WatcherStatus::from(watch.billing()) != WatcherStatus::Undecided);
+        // Every replica keeps this vector for as long as the subscription lasts.
+        watches.shrink_to_fit();
         let fits = watches.len() <= MAX_ENTRIES;
         if fits {
             Arc::make_mut(Arc::make_mut(&mut self.shared).extensions.get_or_insert_default()).watches =

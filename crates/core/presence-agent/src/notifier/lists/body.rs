@@ -241,6 +241,10 @@ impl List {
     /// `versions`: how many versions of the watch's document were used.
     fn set_sent(&mut self, place: Place, versions: u32) {
         let Some(fresh) = self.fresh.remove(&place) else { return };
+        if self.fresh.is_empty() {
+            // An emptied map keeps its last node, which would cost each idle list 500 bytes.
+            self.fresh.clear();
+        }
         let watch = &mut self.watches[usize::from(place)];
         self.tag = self.tag.wrapping_sub(watch.sent).wrapping_add(fresh.hash);
         watch.sent = fresh.hash;

@@ -1,7 +1,7 @@
 //! The topic of lists, by which lists work with any number of groups.
 //!
 //! Each group publishes its stored lists, its subscriptions to lists, and the names of its changed presentities. So every agent knows
-//! every list, and the watchers of its own presentities.
+//! every stored list, and the watchers of its own presentities.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -202,10 +202,13 @@ fn live_list(cx: &Context<'_>, id: SubscriptionId) -> Option<Arc<Subscription>> 
 
 #[cfg(test)]
 mod tests {
+    use proto::v1;
+
     use super::*;
     use crate::agent::testing::{Manager, config};
     use crate::config::AgentConfig;
     use crate::exchange::FeedUpdate::{Begin, Complete};
+    use crate::shard::WatcherStatus;
 
     #[test]
     fn a_feed_that_begins_again_removes_what_it_lacks_when_it_is_complete_and_only_in_its_own_slots() {
@@ -224,5 +227,35 @@ mod tests {
         assert_eq!(known_after(3, &[list("c")]), "abc");
         assert_eq!(known_after(2, &[Begin, list("b")]), "abc");
         assert_eq!(known_after(2, &[Complete { slots: Arc::new(Slot::all().collect()), child: None }]), "bc");
+    }
+
+    #[test]
+    fn an_agent_keeps_the_subscription_of_another_group_only_while_it_has_a_watch_here() {
+        let id = SubscriptionId(0);
+        let moved = [id.slot(), Slot::of_text("far@lab.test")].map(|slot| (slot, GroupId(2)));
+        let config =
+            AgentConfig { initial_slots: config(true).initial_slots.with_moved(moved), ..config(true) };
+        let mut lists = Lists::new(&Environment::new(config.clone()));
+        let mut manager = Manager::start(config, None);
+
+        let kept = ["far@lab.test", "near@lab.test", "far@lab.test"].map(|entry| {
+            let update = FeedUpdate::ListSubscription(id, Some(list_of(entry)));
+            manager.with_context(|cx| lists.handle_feed(cx, GroupId(2), &[update]));
+            lists.watchers.has(id)
+        });
+
+        assert_eq!(kept, [false, true, false]);
+    }
+
+    fn list_of(entry: &str) -> Arc<Subscription> {
+        let billing = WatcherStatus::Active.into();
+        let watches = vec![v1::Watch { entry: entry.into(), billing, ..Default::default() }];
+        let request = v1::Subscribe {
+            values: Some(v1::DialogValues { entries: entry.into(), ..Default::default() }),
+            extensions: Some(v1::DialogExtensions { watches, ..Default::default() }),
+            ..Default::default()
+        };
+        let record = v1::SubscriptionRecord { request: Some(request), ..Default::default() };
+        Arc::new(Subscription::of_record(record).unwrap())
     }
 }
