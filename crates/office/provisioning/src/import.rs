@@ -97,6 +97,8 @@ pub struct ImportOptions {
     pub has_no_account_list: bool,
     /// Rows without a supplier, such as those of the demo, describe only the people at their addresses, and move no person.
     pub is_by_address_only: bool,
+    /// The complete list of accounts is only a batch, with the accounts of these domains. People of other domains are not missing.
+    pub batch_domains: Option<Vec<String>>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

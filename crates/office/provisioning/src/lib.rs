@@ -12,3 +12,4 @@ mod testing;
 pub use customers::{CustomerPlan, CustomerSource, UnservedDomains};
 pub use import::{ImportOptions, ImportPlan, Importer, RowAction, RowSource, alias_changes, extensions_in};
 pub use scim_users::{ScimNumber, ScimUser};
+pub use supply::AccountBatch;

@@ -9,7 +9,44 @@ use proto::v1::{self, ImportRow, PersonFields};
 
 use crate::{ImportOptions, ImportPlan, Importer, RowAction, RowSource};
 
+/// The accounts of some whole tenants, from a complete list. A plan needs about ten times the memory of its accounts, so a long list is
+/// planned and stored in batches.
+#[derive(Debug, Default)]
+pub struct AccountBatch {
+    /// For [`ImportOptions::batch_domains`].
+    pub domains: Vec<String>,
+    pub accounts: Vec<v1::ListedAccount>,
+}
+
 impl Importer<'_> {
+    /// Divides a complete list. A batch ends with the tenant that brings it to `size` accounts, because rows are matched within their
+    /// tenant. Each served domain is in one batch, also if it has lost all accounts. Accounts of other domains are left out.
+    pub fn batches(&self, accounts: Vec<v1::ListedAccount>, size: usize) -> Vec<AccountBatch> {
+        let tenancy = self.editor.tenancy;
+        let mut tenants = BTreeMap::<&str, AccountBatch>::new();
+        for domain in tenancy.domains().iter() {
+            let Some(tenant) = tenancy.tenant_of(domain) else { continue };
+            tenants.entry(tenant).or_default().domains.push(domain.clone());
+        }
+        for account in accounts {
+            let Ok(address) = self.editor.address(&account.address) else { continue };
+            let Some(tenant) = tenancy.tenant_of(address.domain()) else { continue };
+            tenants.entry(tenant).or_default().accounts.push(account);
+        }
+
+        let mut batches = Vec::<AccountBatch>::new();
+        for mut tenant in tenants.into_values() {
+            match batches.last_mut().filter(|batch| batch.accounts.len() < size) {
+                Some(batch) => {
+                    batch.domains.append(&mut tenant.domains);
+                    batch.accounts.append(&mut tenant.accounts);
+                }
+                None => batches.push(tenant),
+            }
+        }
+        batches
+    }
+
     /// Compares accounts with the catalogue. A refused account does not prevent the others. If the list is complete, the people who were
     /// supplied before and are not listed are hidden.
     pub fn supply(
@@ -152,6 +189,35 @@ mod tests {
     use super::*;
     use crate::testing::{account, applied, company, complete, editor, fields, importer, stored, supplied};
     use catalogue::Tenancy;
+
+    #[test]
+    fn a_batch_has_whole_tenants_and_no_account_of_a_domain_that_is_not_served() {
+        let accounts = ["a@lab.test", "b@other.test", "c@lab.test", "d@unknown.test"].map(account_at);
+
+        let contents = [1, 3].map(|size| {
+            let batches = importer(&company()).batches(accounts.to_vec(), size).into_iter();
+            Vec::from_iter(batches.map(|batch| (batch.domains.join(" "), batch.accounts.len())))
+        });
+
+        assert_eq!(contents[0], [("lab.test".to_owned(), 2), ("other.test".to_owned(), 1)]);
+        assert_eq!(contents[1], [("lab.test other.test".to_owned(), 3)]);
+    }
+
+    #[test]
+    fn a_batch_hides_only_people_of_its_own_domains_also_if_it_has_no_account() {
+        let accounts = ["a@lab.test", "b@lab.test", "c@other.test"].map(account_at);
+        let tenancy = supplied(&company(), &accounts);
+
+        let batches = importer(&tenancy).batches(accounts[..1].to_vec(), 1);
+        let hidden = batches.into_iter().map(|batch| {
+            let options = ImportOptions { batch_domains: Some(batch.domains), ..complete() };
+            let plan = importer(&tenancy).supply(&batch.accounts, options, || 9);
+            let hidden = plan.people().filter(|person| person.is_missing);
+            Vec::from_iter(hidden.map(|person| person.address.clone()))
+        });
+
+        assert_eq!(Vec::from_iter(hidden), [["b@lab.test"], ["c@other.test"]]);
+    }
 
     #[test]
     fn an_account_with_another_name_waits_while_its_person_has_a_role() {
@@ -361,5 +427,9 @@ mod tests {
 
     fn zoe(tenancy: &Tenancy) -> Person {
         tenancy.catalogue.person("zoe@lab.test").unwrap()
+    }
+
+    fn account_at(address: &str) -> v1::ListedAccount {
+        v1::ListedAccount { address: format!("sip:{address}"), ..Default::default() }
     }
 }

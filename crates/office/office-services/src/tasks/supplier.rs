@@ -14,7 +14,9 @@ use presence_agent::api::{Actor, CatalogueState, Write};
 use presence_agent::auth::Invalidated;
 use presence_agent::shard::{Capability, Level};
 use proto::v1::{ConnectorRights, Health, ListedAccount};
-use provisioning::{CustomerPlan, CustomerSource, ImportOptions, ImportPlan, Importer, UnservedDomains};
+use provisioning::{
+    AccountBatch, CustomerPlan, CustomerSource, ImportOptions, ImportPlan, Importer, UnservedDomains,
+};
 use subscription_manager::office::{AuthLink, ChangedAccounts, ReceivedList, new_id, now};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -32,15 +34,18 @@ const AFTER_FAILURE: Duration = Duration::from_secs(10);
 const PAUSE_FACTOR: u32 = 10;
 /// The same for a whole list that only shows whether a partial list has ended a problem.
 const REVIEW_FACTOR: u32 = 100;
+/// The accounts of a whole list that are planned and stored at a time, rounded up to whole tenants.
+const BATCH: usize = 5_000;
 /// The accounts that the health names as passed over.
 const MAX_PROBLEMS: usize = 10;
 /// How long the health names the problem of an answer. No list shows that it has ended.
 const PROBLEM_TIME: Duration = Duration::from_secs(24 * 3600);
 
 /// Which accounts are compared.
-#[derive(Clone, Copy, PartialEq)]
+#[derive(PartialEq)]
 enum Extent {
-    WholeList,
+    /// All accounts of these domains, from a whole list.
+    Batch(Vec<String>),
     Named,
     /// The accounts that answers have named, of a billing system without a list.
     NamedWithoutList,
@@ -57,6 +62,17 @@ enum Compared {
     },
     /// A partial list has a change that only the whole list can decide.
     Undecided,
+}
+
+/// What the batches of a whole list have shown.
+#[derive(Default)]
+struct StoredBatches {
+    planning_time: Duration,
+    has_changes: bool,
+    /// The first reasons why accounts were passed over.
+    problems: Vec<String>,
+    /// As in [`LastList`].
+    waiting: Vec<String>,
 }
 
 /// What the last list of accounts means for the next list.
@@ -238,27 +254,60 @@ async fn compare(
     let adding = customers::add(link.clone(), list.accounts, last.basis.1, write_of_accounts());
     let customers::AddedCustomers { accounts, mut problems, has_served_problem, failure } =
         runtime::in_pool(adding).await?;
-    let planning_began = Instant::now();
-    let planner = link.clone();
-    let (tenancy, mut plan, unserved) =
-        runtime::in_pool(async move { plan(&planner, accounts, Extent::WholeList).await }).await?;
-    let duration = reading_time + planning_began.elapsed();
-    last.not_before = began + duration * PAUSE_FACTOR;
+    let tenancy = link.catalogue().newest().await?;
     last.basis.0 = tenancy.domains().clone();
+    let (batches, unserved) = divide(tenancy, accounts).await?;
+    let mut stored = StoredBatches::default();
+    let result = stored.store(link, batches).await;
+    let duration = reading_time + stored.planning_time;
+    last.not_before = began + duration * PAUSE_FACTOR;
 
     // An address that one account has lost may have gone to another, which the next list then enters.
-    if plan.people().next().is_some() && !plan.problems.is_empty() {
+    if stored.has_changes && !stored.problems.is_empty() {
         auth.changes.note(&Invalidated::All);
     }
-    last.has_served_problem = has_served_problem || !plan.problems.is_empty();
-    problems.extend(std::mem::take(&mut plan.problems).into_iter().take(MAX_PROBLEMS));
-    let waiting = plan.keepers.iter().take(MAX_PROBLEMS).cloned().collect();
-    let link = link.clone();
-    runtime::in_pool(async move { store(&link, tenancy, plan).await }).await?;
-    last.waiting = waiting;
+    last.has_served_problem = has_served_problem || !stored.problems.is_empty();
+    result?;
+    problems.extend(stored.problems);
+    last.waiting = stored.waiting;
     last.unserved = failure.is_none().then_some(unserved);
     last.review_at = (!problems.is_empty()).then(|| began + duration * REVIEW_FACTOR);
     failure.map_or(Ok(Compared::Whole(problems)), Err)
+}
+
+/// Returns the batches of a whole list, and the domains that they leave out.
+async fn divide(
+    tenancy: Tenancy,
+    accounts: Vec<ListedAccount>,
+) -> Result<(Vec<AccountBatch>, UnservedDomains), Status> {
+    let dividing = runtime::allocator::spawn_large(move || {
+        let mut unserved = UnservedDomains::default();
+        unserved.add(&tenancy, &accounts);
+        (importer(&tenancy).batches(accounts, BATCH), unserved)
+    });
+    dividing.await.map_err(|error| Status::internal(error.to_string()))
+}
+
+impl StoredBatches {
+    /// Plans each batch after the batch before it is stored. Otherwise two batches could both plan an alias that only one person can have.
+    async fn store(&mut self, link: &OfficeLink, batches: Vec<AccountBatch>) -> Result<(), Status> {
+        for AccountBatch { domains, accounts } in batches {
+            let began = Instant::now();
+            let planner = link.clone();
+            let (tenancy, mut plan) =
+                runtime::in_pool(async move { plan(&planner, accounts, Extent::Batch(domains)).await })
+                    .await?;
+            self.planning_time += began.elapsed();
+            self.has_changes |= plan.people().next().is_some();
+            self.problems.append(&mut plan.problems);
+            self.problems.truncate(MAX_PROBLEMS);
+            self.waiting.append(&mut plan.keepers);
+            self.waiting.truncate(MAX_PROBLEMS);
+            let link = link.clone();
+            runtime::in_pool(async move { store(&link, tenancy, plan).await }).await?;
+        }
+        Ok(())
+    }
 }
 
 /// Stores the customers and the people of a partial list.
@@ -349,7 +398,7 @@ async fn enter_named(
     accounts: Vec<ListedAccount>,
     last: &mut LastList,
 ) -> Result<(), Status> {
-    let (tenancy, planned, _) = plan(link, accounts.clone(), Extent::Named).await?;
+    let (tenancy, planned) = plan(link, accounts.clone(), Extent::Named).await?;
     if !planned.changes_holders() {
         return store(link, tenancy, planned).await;
     }
@@ -359,7 +408,7 @@ async fn enter_named(
     if !matches!(compare(link, auth, Vec::new(), last).await?, Compared::NoList) {
         return Ok(());
     }
-    let (tenancy, planned, _) = plan(link, accounts, Extent::NamedWithoutList).await?;
+    let (tenancy, planned) = plan(link, accounts, Extent::NamedWithoutList).await?;
     // A waiting row is stored, and is shown until its decision.
     if !planned.changes.is_empty() && !planned.problems.is_empty() {
         tracing::warn!(
@@ -373,18 +422,29 @@ async fn enter_named(
     store(link, tenancy, planned).await
 }
 
-/// Returns the plan, with the catalogue from which it is made and the domains that it leaves out.
+/// Returns the plan, with the catalogue from which it is made.
 async fn plan(
     link: &OfficeLink,
     mut accounts: Vec<ListedAccount>,
     extent: Extent,
-) -> Result<(Tenancy, ImportPlan, UnservedDomains), Status> {
-    let is_complete = extent == Extent::WholeList;
+) -> Result<(Tenancy, ImportPlan), Status> {
+    let has_no_account_list = extent == Extent::NamedWithoutList;
+    let batch_domains = if let Extent::Batch(domains) = extent { Some(domains) } else { None };
+    let is_complete = batch_domains.is_some();
     let tenancy =
         if is_complete { link.catalogue().newest().await? } else { link.api()?.catalogue()?.tenancy };
-    let has_no_account_list = extent == Extent::NamedWithoutList;
-    let options = ImportOptions { is_complete, has_no_account_list, ..import_plans::options(link).await? };
+    let mut options = ImportOptions {
+        is_complete,
+        has_no_account_list,
+        batch_domains,
+        ..import_plans::options(link).await?
+    };
     let compare = move || {
+        if let Some(domains) = &options.batch_domains {
+            // Otherwise each batch would look up, and report, the lists of all tenants.
+            let domains: BTreeSet<_> = domains.iter().map(String::as_str).collect();
+            options.lists.retain(|list| domains.contains(list.domain()));
+        }
         let importer = importer(&tenancy);
         // An answer need not name all addresses.
         for account in accounts.iter_mut().filter(|_| !is_complete) {
@@ -394,9 +454,7 @@ async fn plan(
         let mut plan = importer.supply(&accounts, options, new_id);
         leave_out_excess(&mut plan);
         name_shared_lists(&tenancy, &lists, &mut plan);
-        let mut unserved = UnservedDomains::default();
-        unserved.add(&tenancy, &accounts);
-        (tenancy, plan, unserved)
+        (tenancy, plan)
     };
     runtime::allocator::spawn_large(compare).await.map_err(|error| Status::internal(error.to_string()))
 }

@@ -42,7 +42,7 @@ pub(super) fn list(editor: Editor<'_>, rows: &[Row], options: &ImportOptions, pl
         rows.iter().filter(|row| row.displaces_unasked()).map(|row| row.domain.clone()).collect();
     let mut not_hidden = Vec::new();
     if options.is_complete {
-        let mut people = missing(editor, rows, options.source);
+        let mut people = missing(editor, rows, options);
         if !editor.has_accounts && !matches!(options.source, RowSource::Accounts | RowSource::Supply) {
             // The next list of accounts would show these people again.
             let count = people.extract_if(.., |person| person.is_supplied).count();
@@ -82,7 +82,8 @@ fn upset_domains(tenancy: &Tenancy, displaced: &[String], now: u64) -> BTreeSet<
     upset
 }
 
-fn missing(editor: Editor<'_>, rows: &[Row], source: RowSource) -> Vec<Person> {
+fn missing(editor: Editor<'_>, rows: &[Row], options: &ImportOptions) -> Vec<Person> {
+    let source = options.source;
     let catalogue = &editor.tenancy.catalogue;
     let is_undecided =
         |row: &&Row| matches!(row.outcome, Outcome::Waits(_) | Outcome::PassedOver | Outcome::Unreadable(_));
@@ -94,11 +95,10 @@ fn missing(editor: Editor<'_>, rows: &[Row], source: RowSource) -> Vec<Person> {
         listed.extend(rows.iter().filter_map(|row| row.main().filter(|main| *main == row.address)));
         // The accounts of a domain that is not served have no rows. Its people stay as they are, because the domain may return, or may
         // be in settings that this manager has not reloaded yet.
-        let has_account = |person: &Person| person.is_supplied && editor.tenancy.has(person);
-        return catalogue
-            .people()
-            .filter(|person| has_account(person) && !listed.contains(person.address.as_str()))
-            .collect();
+        let domains = options.batch_domains.as_deref().unwrap_or(editor.tenancy.domains());
+        let all = catalogue.find(PeopleQuery { domains, has_hidden: true, ..PeopleQuery::default() });
+        let unlisted = all.filter(|found| !listed.contains(found.address())).map(|found| found.person());
+        return unlisted.filter(|person| person.is_supplied && editor.tenancy.has(person)).collect();
     }
     listed.extend(rows.iter().filter_map(Row::main));
     // A phone that registers before its person has moved to the extension enters a person without a name.
