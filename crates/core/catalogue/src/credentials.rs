@@ -252,8 +252,12 @@ impl Editor<'_> {
             let domains = self.tenancy.domains_of(scope);
             !domains.is_empty() && domains.iter().all(|domain| covers(self.rights, domain))
         };
-        let own = self.tenancy.domains().iter().filter(|domain| covers(self.rights, domain));
+        if let Some(scope) = [typed.clone(), typed.to_lowercase()].into_iter().find(is_covered) {
+            return Ok(scope);
+        }
+        let own = self.tenancy.served().covered(self.rights);
         let mut scopes: Vec<_> = own
+            .iter()
             .map(|domain| {
                 self.tenancy
                     .tenant_of(domain)
@@ -268,9 +272,7 @@ impl Editor<'_> {
         match (&*typed, &scopes[..]) {
             ("", [only]) => Ok(only.clone()),
             ("", _) => Err(Invalid.because("the token needs a tenant or a domain as its scope", hint)),
-            _ => [typed.clone(), typed.to_lowercase()].into_iter().find(is_covered).ok_or_else(|| {
-                Invalid.because(format!("{typed:?} is no tenant or domain of this log-in"), hint)
-            }),
+            _ => Err(Invalid.because(format!("{typed:?} is no tenant or domain of this log-in"), hint)),
         }
     }
 }

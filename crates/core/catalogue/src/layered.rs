@@ -2,14 +2,14 @@
 //!
 //! The hidden entry stays stored, and counts again when the operator removes the name from the settings.
 
-use std::collections::BTreeMap;
+use crate::NameMap;
 
-/// Tenants, connectors or PBXs of both origins, by name.
+/// Connectors or PBXs of both origins, by name. A clone shares the entries.
 #[derive(Clone, Debug)]
 pub struct Layered<T> {
-    pub in_settings: BTreeMap<String, T>,
+    pub in_settings: NameMap<T>,
     /// Includes the hidden entries.
-    pub stored: BTreeMap<String, T>,
+    pub stored: NameMap<T>,
 }
 
 impl<T> Layered<T> {
@@ -18,7 +18,10 @@ impl<T> Layered<T> {
         self.in_settings.get(name).or_else(|| self.stored.get(name))
     }
 
-    pub fn get_mut(&mut self, name: &str) -> Option<&mut T> {
+    pub fn get_mut(&mut self, name: &str) -> Option<&mut T>
+    where
+        T: Clone,
+    {
         self.in_settings.get_mut(name).or_else(|| self.stored.get_mut(name))
     }
 
@@ -31,13 +34,20 @@ impl<T> Layered<T> {
         self.stored.iter().filter(|(name, _)| !self.is_in_settings(name))
     }
 
-    /// Returns what `keep` makes of the entries that count. A hidden entry stays out, also if `keep` drops the entry that hides it.
-    pub fn filter_map(&self, keep: impl Fn(&T) -> Option<T>) -> Layered<T> {
-        let kept = |(name, entry): (&String, &T)| Some((name.clone(), keep(entry)?));
-        Layered {
-            in_settings: self.in_settings.iter().filter_map(kept).collect(),
-            stored: self.added().filter_map(kept).collect(),
-        }
+    /// Returns the number of [`Self::added`] without reading the stored entries.
+    pub fn added_count(&self) -> usize {
+        self.stored.len() - self.in_settings.keys().filter(|name| self.stored.contains_key(name)).count()
+    }
+
+    /// Returns the names whose entries may differ from those in `before`. A name may come twice.
+    pub fn changed_since<'a>(&'a self, before: &'a Layered<T>) -> impl Iterator<Item = &'a str> {
+        self.in_settings.changed_since(&before.in_settings).chain(self.stored.changed_since(&before.stored))
+    }
+
+    /// Removes an entry together with the entry that it hides.
+    pub fn remove(&mut self, name: &str) {
+        self.in_settings.remove(name);
+        self.stored.remove(name);
     }
 
     /// Returns the entries that count, those of the settings first.
@@ -48,6 +58,6 @@ impl<T> Layered<T> {
 
 impl<T> Default for Layered<T> {
     fn default() -> Layered<T> {
-        Layered { in_settings: BTreeMap::new(), stored: BTreeMap::new() }
+        Layered { in_settings: NameMap::default(), stored: NameMap::default() }
     }
 }

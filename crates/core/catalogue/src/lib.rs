@@ -8,9 +8,11 @@
 //! | `records` | the replicated records, and the changes of them |
 //! | `documents` | the rules of domains, the connectors and the PBXs, which the catalogue has beside the people |
 //! | `layered` | the rule that the settings win over the catalogue |
+//! | `name_map` | maps whose versions share their entries, and name the changed ones |
 //! | `records/search`, `naming` | people by name and department, and the lists that follow from them |
 //! | `words` | when a name or a number matches a search |
 //! | `tenancy` | the tenants and domains of the catalogue together with those of the settings |
+//! | `tenancy/domain_table`, `tenancy/watching` | the tenant of each domain; which tenants may watch which, and whom a change concerns |
 //! | `tenancy/limits`, `tenancy/standing` | the operator's limits for a tenant; its suspension and its removal |
 //! | `tenancy/usage`, `records/usage` | what each tenant has used on each day |
 //! | `person`, `account` | from what was typed to a record; the HA1s of phones |
@@ -32,6 +34,7 @@ mod layered;
 mod login_policy;
 mod makers;
 mod merging;
+mod name_map;
 mod naming;
 mod person;
 mod records;
@@ -53,6 +56,7 @@ pub use layered::Layered;
 pub use login_policy::{BY_SINGLE_SIGN_ON, OWN_LOCK_OUT, login_changes, required_login_name};
 pub use makers::Maker;
 pub use merging::MergePlan;
+pub use name_map::NameMap;
 pub use person::{Continuity, Editor, SOURCE_NOTES, changed, differences, number, shown};
 use placement::PresentityKey;
 use proto::v1;
@@ -64,13 +68,16 @@ pub use records::{
 pub use renumbering::{RenumberingPlan, renumbering_entries};
 pub use roles::{role_name, role_of};
 pub use succession::{SCIM, supplier_record};
-pub use tenancy::{Configured, DomainUsage, PeopleRoom, Tenancy};
+pub use tenancy::{Configured, DomainTable, DomainUsage, PeopleRoom, Tenancy, TenantChanges};
 pub use texts::{PERSON_TEXTS, PersonText, PersonTextKind, email, text};
 pub use vouching::{HIDDEN_BY_LIST, PhoneEvidence};
 pub use words::{Words, fold, slug};
 
 /// The name of a session that began with the password of the person's phones.
 pub const BY_SIP_PASSWORD: &str = "phone's password";
+
+/// See [`for_one_tenant`].
+const ONE_TENANT: &str = "tenant:";
 
 /// Why a request about people is refused: the value with the reason, and the remedy.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
@@ -128,6 +135,12 @@ pub fn covers(rights: &v1::ConnectorRights, domain: &str) -> bool {
 /// Returns whether a client is the operator, and has not limited the request to a tenant.
 pub fn covers_all(rights: &v1::ConnectorRights) -> bool {
     rights.is_operator && rights.domains.is_empty()
+}
+
+/// Returns the operator's rights for `FindTenants`, limited to the tenant with this name or domain. The prefix is in no domain, so a manager
+/// of level 5 finds no tenant, and the caller then asks for all tenants.
+pub fn for_one_tenant(name: &str) -> v1::ConnectorRights {
+    v1::ConnectorRights { is_operator: true, domains: vec![[ONE_TENANT, name].concat()] }
 }
 
 pub fn domain_of(address: &str) -> &str {

@@ -5,7 +5,7 @@ use proto::v1::{self, Person};
 
 use crate::records::search::{DEPARTMENT, EVERYBODY, LIST_PREFIXES, PeopleQuery, are_colleagues};
 use crate::words::{fold, slug};
-use crate::{BadChange, BadChangeKind, Tenancy, covers, domain_of};
+use crate::{BadChange, BadChangeKind, Tenancy, domain_of};
 
 /// The least similarity of a name that is suggested for another.
 const SIMILAR: f64 = 0.85;
@@ -56,8 +56,7 @@ impl Tenancy {
 
     /// Returns the address that a user, a number or a part of a name means.
     pub fn address_of(&self, rights: &v1::ConnectorRights, name: &str) -> Result<PresentityKey, BadChange> {
-        let domains: Vec<_> =
-            self.domains().iter().filter(|domain| covers(rights, domain)).cloned().collect();
+        let domains = self.served().covered(rights);
         let number = notation::number(name).ok().flatten().filter(|_| name.trim().contains([' ', '(']));
         let name = number.as_deref().unwrap_or(name);
         let keys: Vec<_> = domains

@@ -13,12 +13,11 @@ mod rights;
 pub(crate) mod search;
 mod usage;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use immutable_chunkmap::map::Map;
 use placement::PresentityKey;
 use prost::Message as _;
 use proto::v1::catalogue_change::Kind;
@@ -34,13 +33,11 @@ use self::search::sort_key;
 use crate::account::{is_blocked, stored_ha1s};
 use crate::documents::CatalogueDocuments;
 use crate::domain_of;
+use crate::name_map::{NameMap, SharedMap};
 use crate::succession::{SCIM, has_id, name_hash, supplier_record};
 
 /// The aliases of a person, as in `auth.proto`.
 pub(crate) const MAX_ADDRESSES: usize = 32;
-
-/// A change copies the chunks that it touches, with a cache miss for each record, so they are small.
-type SharedMap<K, V> = Map<K, V, 8>;
 
 #[derive(Clone, Debug, Default)]
 pub struct Catalogue {
@@ -65,9 +62,9 @@ pub struct Catalogue {
     supplied: usize,
     counts: counts::PeopleCounts,
     usage: usage::StoredUsage,
-    tenants: Arc<BTreeMap<String, Tenant>>,
+    tenants: NameMap<Tenant>,
     /// The name of the tenant of each domain.
-    domains: Arc<BTreeMap<String, String>>,
+    domains: NameMap<String>,
     known_domains: released::KnownNames,
     known_tenants: released::KnownNames,
     credentials: SharedMap<Bytes, Arc<Pass>>,
@@ -84,7 +81,7 @@ pub(crate) struct Encoded(Arc<[u8]>);
 pub struct CatalogueNews {
     /// All names of the people whose records have changed.
     pub people: BTreeSet<PresentityKey>,
-    /// Tenants or aliases have changed, so any subscription may have another result.
+    /// Aliases have changed, so any subscription may have another result. For tenants see [`crate::Tenancy::changes_since`].
     pub concerns_all: bool,
 }
 
@@ -138,8 +135,8 @@ impl Catalogue {
                 Kind::SetPerson(person) => next.set_person(person, now, &mut news)?,
                 Kind::FinishErasures(upto) => next.finish_erasures(upto, &mut news),
                 Kind::Renumber(command) => next.renumber(&command, now, &mut news)?,
-                Kind::SetTenant(tenant) => next.set_tenant(tenant, now, &mut news)?,
-                Kind::RemoveTenant(name) => next.remove_tenant(&name, &mut news)?,
+                Kind::SetTenant(tenant) => next.set_tenant(tenant, now)?,
+                Kind::RemoveTenant(name) => next.remove_tenant(&name)?,
                 Kind::RecordUsage(count) => next.usage.record(count),
                 Kind::NoteCustomers(customers) => next.note_customers(customers),
                 Kind::LimitPeople(limit) => next.check_limit(self, &limit)?,
@@ -217,6 +214,19 @@ impl Catalogue {
     /// Returns all people, by domain, department and name.
     pub fn people(&self) -> impl Iterator<Item = Person> {
         self.sorted.into_iter().map(|(_, person)| person.decoded())
+    }
+
+    /// Returns the people who have an address or a login in these domains, in the order of [`Self::people`]. Decodes no other person.
+    pub(crate) fn named_in(&self, domains: &[String]) -> Vec<Person> {
+        if domains.is_empty() {
+            return Vec::new();
+        }
+        let inside =
+            self.names.into_iter().filter(|(name, _)| domains.iter().any(|domain| domain == name.domain()));
+        let mut people: Vec<_> = inside.map(|(_, person)| person.decoded()).collect();
+        people.sort_by_cached_key(sort_key);
+        people.dedup_by(|one, other| one.address == other.address);
+        people
     }
 
     /// Returns the people who have this mail address. A domain with `@` in front finds all mail addresses in it.
@@ -302,12 +312,12 @@ impl Catalogue {
         people.take_while(move |(key, _)| key.starts_with(&prefix))
     }
 
-    pub fn tenants(&self) -> &BTreeMap<String, Tenant> {
+    pub fn tenants(&self) -> &NameMap<Tenant> {
         &self.tenants
     }
 
     /// Returns the domains of the tenants, each with the name of its tenant.
-    pub fn domains(&self) -> &BTreeMap<String, String> {
+    pub fn domains(&self) -> &NameMap<String> {
         &self.domains
     }
 
@@ -501,12 +511,7 @@ impl Catalogue {
         self.passwords -= usize::from(!person.password_hash.is_empty());
     }
 
-    fn set_tenant(
-        &mut self,
-        tenant: Tenant,
-        now: u64,
-        news: &mut CatalogueNews,
-    ) -> Result<(), CatalogueRefusal> {
+    fn set_tenant(&mut self, tenant: Tenant, now: u64) -> Result<(), CatalogueRefusal> {
         let before = self.tenants.get(&tenant.name).cloned().unwrap_or_default();
         if before.revision != tenant.revision {
             return Err(CatalogueRefusal::Changed);
@@ -517,8 +522,11 @@ impl Catalogue {
         if let Some((name, owner)) = tenant.domains.iter().find_map(other) {
             return Err(CatalogueRefusal::Taken { name, owner: format!("the tenant {owner}") });
         }
-        news.concerns_all |= (&before.domains, &before.watched_by) != (&tenant.domains, &tenant.watched_by);
-        self.remove_tokens(|scope| before.domains.contains(scope) && !tenant.domains.contains(scope));
+        let lost: Vec<_> = before.domains.iter().filter(|domain| !tenant.domains.contains(domain)).collect();
+        // A removal reads the credentials of all tenants.
+        if !lost.is_empty() {
+            self.remove_tokens(|scope| lost.contains(&scope));
+        }
         let domains_since = tenant
             .domains
             .iter()
@@ -531,30 +539,36 @@ impl Catalogue {
     }
 
     fn insert_tenant(&mut self, tenant: Tenant) {
-        let domains = Arc::make_mut(&mut self.domains);
         for former in self.tenants.get(&tenant.name).into_iter().flat_map(|before| &before.domains) {
-            domains.remove(former);
+            if !tenant.domains.contains(former) {
+                self.domains.remove(former);
+            }
         }
-        domains.extend(tenant.domains.iter().map(|domain| (domain.clone(), tenant.name.clone())));
-        Arc::make_mut(&mut self.tenants).insert(tenant.name.clone(), tenant);
+        // Readers compare the maps of two versions, so a change of an option must leave the domains as they are.
+        for domain in &tenant.domains {
+            if self.domains.get(domain) != Some(&tenant.name) {
+                self.domains.insert(domain.clone(), tenant.name.clone());
+            }
+        }
+        self.tenants.insert(tenant.name.clone(), tenant);
     }
 
     /// The tokens of the tenant and its right to watch others end, so that a later tenant with the same name has neither.
-    fn remove_tenant(&mut self, name: &str, news: &mut CatalogueNews) -> Result<(), CatalogueRefusal> {
-        let tenants = Arc::make_mut(&mut self.tenants);
-        let tenant = tenants.remove(name).ok_or(CatalogueRefusal::Changed)?;
+    fn remove_tenant(&mut self, name: &str) -> Result<(), CatalogueRefusal> {
+        let tenant = self.tenants.get(name).cloned().ok_or(CatalogueRefusal::Changed)?;
+        self.tenants.remove(name);
         if tenant.domains.is_empty() {
             return Ok(());
         }
-        for other in
-            tenants.values_mut().filter(|other| other.watched_by.iter().any(|watcher| watcher == name))
-        {
+        let watched =
+            self.tenants.values().filter(|other| other.watched_by.iter().any(|watcher| watcher == name));
+        for mut other in watched.cloned().collect::<Vec<_>>() {
             other.watched_by.retain(|watcher| watcher != name);
             other.revision = self.version;
+            self.tenants.insert(other.name.clone(), other);
         }
-        Arc::make_mut(&mut self.domains).retain(|_, owner| owner != name);
+        tenant.domains.iter().for_each(|domain| self.domains.remove(domain));
         self.remove_tokens(|scope| scope == name || tenant.domains.contains(scope));
-        news.concerns_all = true;
         Ok(())
     }
 

@@ -2,9 +2,11 @@
 //!
 //! A domain without a tenant is a tenant of its own, with the domain as its name.
 
+mod domain_table;
 mod limits;
 mod standing;
 mod usage;
+mod watching;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,36 +15,24 @@ use call_rules::TargetLimits;
 use proto::v1::catalogue_change::Kind;
 use proto::v1::{self, ConnectorRights, Person, Tenant, TenantStanding};
 
+pub use self::domain_table::{Configured, DomainTable};
 pub use self::limits::PeopleRoom;
 pub use self::usage::DomainUsage;
+pub use self::watching::TenantChanges;
 use crate::BadChangeKind::{Conflict, Forbidden, Invalid, Missing};
-use crate::records::{names, since};
-use crate::{BadChange, Catalogue, Layered, covers, covers_all, domain_of};
+use crate::records::since;
+use crate::{BadChange, Catalogue, ONE_TENANT, covers, covers_all, domain_of};
 
 /// Clones share their data.
 #[derive(Clone, Debug, Default)]
 pub struct Tenancy {
-    configured: Arc<Configured>,
     pub catalogue: Catalogue,
-    domains: Arc<[String]>,
-    /// The domains that each tenant claims.
-    claims: Arc<Layered<Vec<String>>>,
-    /// The name of the tenant of each domain, and the domains of each tenant.
-    tenant_names: Arc<BTreeMap<String, String>>,
-    tenant_domains: Arc<BTreeMap<String, Vec<String>>>,
+    domains: DomainTable,
+    domain_list: Arc<[String]>,
     /// The domains of the tenants that are suspended or being removed.
     suspended: Arc<BTreeSet<String>>,
     /// The name of the tenant of each mail domain that the operator has given.
     pub(crate) mail_domains: Arc<BTreeMap<String, String>>,
-}
-
-/// What the settings have.
-#[derive(Clone, Debug, Default)]
-pub struct Configured {
-    pub domains: Vec<String>,
-    pub tenants: Vec<Tenant>,
-    /// The names and domains of other presence services.
-    pub peers: Vec<String>,
 }
 
 /// The longest name of a tenant, as in `auth.proto`.
@@ -55,37 +45,73 @@ const MAX_IMPORT_COLUMNS: usize = 16 * 1_024;
 
 impl Tenancy {
     pub fn new(configured: Configured) -> Tenancy {
-        let mut tenancy = Tenancy { configured: Arc::new(configured), ..Tenancy::default() };
-        tenancy.index();
-        tenancy
+        let domain_list = configured.domains.as_slice().into();
+        Tenancy { domains: DomainTable::new(configured), domain_list, ..Tenancy::default() }
     }
 
+    /// Reads only the tenants that have changed.
     pub fn set_catalogue(&mut self, catalogue: Catalogue) {
-        let has_other_tenants = !std::ptr::eq(catalogue.tenants(), self.catalogue.tenants());
+        if catalogue.tenants().is_same(self.catalogue.tenants()) {
+            self.catalogue = catalogue;
+            return;
+        }
+        let before = self.clone();
+        self.domains.stored = catalogue.domains().clone();
         self.catalogue = catalogue;
-        if has_other_tenants {
-            self.index();
+        if !self.domains.is_same(&before.domains) {
+            self.domain_list = self.domains.to_vec().into();
+        }
+        for domain in self.touched_since(&before) {
+            let is_active =
+                self.options_of(&domain).is_none_or(|tenant| tenant.standing() == TenantStanding::Active);
+            if is_active && self.is_suspended(&domain) {
+                Arc::make_mut(&mut self.suspended).remove(&domain);
+            } else if !is_active && !self.is_suspended(&domain) {
+                Arc::make_mut(&mut self.suspended).insert(domain);
+            }
+        }
+        let has_other_mail_domains = self
+            .catalogue
+            .tenants()
+            .changed_since(before.catalogue.tenants())
+            .any(|name| self.mail_domains_of(name) != before.mail_domains_of(name));
+        if has_other_mail_domains {
+            self.index_mail_domains();
         }
     }
 
     pub fn configured(&self) -> &Configured {
-        &self.configured
+        self.domains.configured()
     }
 
-    /// Returns all served domains, those of the settings first.
+    /// Returns all served domains, those of the settings first. Use [`Self::served`] to look a domain up.
     pub fn domains(&self) -> &Arc<[String]> {
+        &self.domain_list
+    }
+
+    /// Returns the served domains.
+    pub fn served(&self) -> &DomainTable {
         &self.domains
+    }
+
+    /// Returns whether neither the settings nor the record of a tenant have changed between two tenancies.
+    pub fn has_same_tenants(&self, other: &Tenancy) -> bool {
+        self.domains.has_same_settings(&other.domains)
+            && self.catalogue.tenants().is_same(other.catalogue.tenants())
     }
 
     /// Returns the name of the tenant of a served domain.
     pub fn tenant_of(&self, domain: &str) -> Option<&str> {
-        self.tenant_names.get(domain).map(String::as_str)
+        self.domains.tenant_of(domain)
     }
 
     /// Returns the domains of a tenant. A domain of a tenant stands for itself.
     pub fn domains_of(&self, scope: &str) -> Vec<String> {
-        let itself = || self.tenant_names.get_key_value(scope).map(|(domain, _)| vec![domain.clone()]);
-        self.tenant_domains.get(scope).cloned().or_else(itself).unwrap_or_default()
+        let mut domains = self.tenant_domains(scope);
+        if domains.is_empty() && self.tenant_of(scope).is_some() {
+            domains.push(scope.to_owned());
+        }
+        domains
     }
 
     /// Returns whether a person is in a served domain, is not being erased, and has not lost the account.
@@ -107,26 +133,16 @@ impl Tenancy {
         };
         let before = self.catalogue.tenants().get(name).into_iter().flat_map(|tenant| &tenant.domains);
         before
-            .filter(|domain| !kept.contains(domain) && !self.configured.domains.contains(domain))
+            .filter(|domain| !kept.contains(domain) && !self.domains.is_configured(domain))
             .cloned()
             .collect()
     }
 
     /// Returns the changes that record the customers of the settings, so that no list of accounts adds them after they have left.
     pub fn note_configured(&self) -> Vec<v1::CatalogueChange> {
-        let domains = self.configured.domains.iter();
+        let domains = self.configured().domains.iter();
         self.catalogue
             .changes_to_note(domains.filter_map(|domain| Some((domain.as_str(), self.tenant_of(domain)?))))
-    }
-
-    /// Returns the tenants of the catalogue that the settings do not hide, each with the domains that it really has.
-    pub fn added_tenants(&self) -> impl Iterator<Item = Tenant> {
-        let added = self
-            .catalogue
-            .tenants()
-            .values()
-            .filter(|tenant| !tenant.domains.is_empty() && !self.is_in_settings(&tenant.name));
-        added.map(|tenant| Tenant { domains: self.domains_of(&tenant.name), ..tenant.clone() })
     }
 
     /// Returns the record with the issuer and the limits of targets of a domain's tenant.
@@ -140,22 +156,27 @@ impl Tenancy {
         Some(TargetLimits::restored(domain, &tenant.forbidden_targets, &tenant.allowed_targets))
     }
 
-    /// Returns the tenants of which the rights cover a domain, without the secrets of their issuers.
+    /// Returns the tenants of which the rights cover a domain, without the secrets of their issuers. See also [`crate::for_one_tenant`].
     pub fn shown_tenants(&self, rights: &ConnectorRights) -> Vec<v1::ShownTenant> {
-        let covered = self
-            .tenant_domains
-            .iter()
-            .filter(|(_, domains)| domains.iter().any(|domain| covers(rights, domain)));
-        let shown = covered.map(|(name, domains)| {
-            let domains: Vec<_> = domains.iter().filter(|domain| covers(rights, domain)).cloned().collect();
+        let wanted = rights.domains.first().and_then(|first| first.strip_prefix(ONE_TENANT));
+        let wanted = wanted.filter(|_| rights.is_operator);
+        let names = match wanted {
+            Some(name) if self.has_tenant(name) => BTreeSet::from([name]),
+            Some(domain) => self.tenants_with(&[domain.to_ascii_lowercase()]),
+            None if covers_all(rights) => self.tenant_names(),
+            None => self.tenants_with(&rights.domains),
+        };
+        let shown = names.into_iter().map(|name| {
+            let mut domains = self.tenant_domains(name);
+            domains.retain(|domain| wanted.is_some() || covers(rights, domain));
             let people = self.catalogue.people_in(&domains) as u64;
             let questions = self.catalogue.questions_in(&domains) as u64;
             let mut tenant = Tenant {
-                name: name.clone(),
+                name: name.to_owned(),
                 domains,
                 ..self.catalogue.tenants().get(name).cloned().unwrap_or_default()
             };
-            if let Some(configured) = self.configured.tenants.iter().find(|tenant| tenant.name == *name) {
+            if let Some(configured) = self.domains.configured_tenants_named(name).next() {
                 tenant.watched_by.clone_from(&configured.watched_by);
             }
             tenant.issuer.iter_mut().for_each(|issuer| issuer.client_secret.clear());
@@ -177,10 +198,7 @@ impl Tenancy {
     pub fn change_tenant(&self, request: &v1::SetTenantRequest) -> Result<Kind, BadChange> {
         let change = self.changed_tenant(request)?;
         let domains = self.released_by(&change);
-        let is_inside = |person: &Person| {
-            names(person).any(|name| domains.iter().any(|domain| domain == domain_of(name)))
-        };
-        match if domains.is_empty() { 0 } else { self.catalogue.people().filter(is_inside).count() } {
+        match self.catalogue.named_in(&domains).len() {
             0 => Ok(change),
             // The people of a domain would pass to its next tenant.
             count => Err(Conflict.because(
@@ -197,12 +215,10 @@ impl Tenancy {
     fn changed_tenant(&self, request: &v1::SetTenantRequest) -> Result<Kind, BadChange> {
         let rights = request.rights.clone().unwrap_or_default();
         let name = request.name.trim();
-        let known = self.tenant_domains.get(name);
+        let known = self.tenant_domains(name);
         let stored = self.catalogue.tenants().get(name);
         let is_structure = request.is_removal || request.domains.is_some() || request.watched_by.is_some();
-        if !covers_all(&rights)
-            && known.is_none_or(|domains| !domains.iter().all(|domain| covers(&rights, domain)))
-        {
+        if !covers_all(&rights) && (known.is_empty() || !known.iter().all(|domain| covers(&rights, domain))) {
             return Err(Forbidden.because(
                 format!("{name:?} is not the tenant of this log-in"),
                 "use a token for the whole tenant",
@@ -230,7 +246,7 @@ impl Tenancy {
             tenant.domains = self.checked_domains(name, &typed.addresses)?;
             tenant.domains_since =
                 tenant.domains.iter().map(|domain| self.tenant_of(domain).is_none().into()).collect();
-        } else if known.is_none() {
+        } else if known.is_empty() {
             return Err(Missing.because(format!("there is no tenant {name:?}"), self.suggestion(name)));
         }
         if let Some(typed) = &request.watched_by {
@@ -285,7 +301,7 @@ impl Tenancy {
     fn remove_tenant(&self, name: &str, stored: Option<&Tenant>) -> Result<Kind, BadChange> {
         match stored {
             Some(_) => Ok(Kind::RemoveTenant(name.to_owned())),
-            None if self.tenant_domains.contains_key(name) => {
+            None if self.has_tenant(name) => {
                 Err(Conflict.because(format!("{name} is in the settings of the managers"), "remove it there"))
             }
             None => Err(Missing.because(format!("there is no tenant {name:?}"), self.suggestion(name))),
@@ -302,10 +318,9 @@ impl Tenancy {
                 ),
             ));
         }
-        if let Some(other) = self
-            .tenant_domains
-            .keys()
-            .find(|other| *other != name && other.to_lowercase() == name.to_lowercase())
+        let is_namesake = |other: &&str| *other != name && differ_only_in_case(other, name);
+        if let Some(other) =
+            self.possible_names().filter(is_namesake).filter(|other| self.has_tenant(other)).min()
         {
             return Err(Conflict.because(
                 format!("there is a tenant {other} already"),
@@ -330,14 +345,14 @@ impl Tenancy {
                     format!("remove the tenant {domain} first, or use that name"),
                 ));
             }
-            if self.configured.peers.contains(&domain) {
+            if self.configured().peers.contains(&domain) {
                 return Err(
                     Conflict.because(format!("{domain} belongs to a peer"), "remove it from `peers` first")
                 );
             }
             domains.extend((!domains.contains(&domain)).then_some(domain));
         }
-        if self.configured.peers.iter().any(|peer| peer == name)
+        if self.configured().peers.iter().any(|peer| peer == name)
             || self.tenant_of(name).is_some() && !domains.iter().any(|own| own == name)
         {
             return Err(Conflict.because(
@@ -359,9 +374,7 @@ impl Tenancy {
             ));
         }
         let is_known = |name: &str| {
-            name == "*"
-                || self.tenant_domains.contains_key(name)
-                || self.configured.peers.iter().any(|peer| peer == name)
+            name == "*" || self.has_tenant(name) || self.configured().peers.iter().any(|peer| peer == name)
         };
         let checked = |name: &str| match is_known(name) {
             true => Ok(name.to_owned()),
@@ -374,11 +387,7 @@ impl Tenancy {
     }
 
     fn suggestion(&self, name: &str) -> String {
-        let similar = self
-            .tenant_domains
-            .keys()
-            .map(String::as_str)
-            .find(|known| strsim::jaro_winkler(known, name) > 0.85);
+        let similar = self.tenant_names().into_iter().find(|known| strsim::jaro_winkler(known, name) > 0.85);
         match self.tenant_of(name).or(similar) {
             Some(meant) => format!("did you mean {meant}?"),
             None => "give a new tenant its domains".to_owned(),
@@ -393,43 +402,56 @@ impl Tenancy {
     }
 
     fn is_in_settings(&self, name: &str) -> bool {
-        self.claims.is_in_settings(name)
+        self.domains.has_configured_tenant(name)
     }
 
-    fn index(&mut self) {
-        let claim = |tenant: &Tenant| (tenant.name.clone(), tenant.domains.clone());
-        self.claims = Arc::new(Layered {
-            in_settings: self.configured.tenants.iter().map(claim).collect(),
-            stored: self.catalogue.tenants().values().map(claim).collect(),
-        });
-        let mut names = BTreeMap::new();
-        let mut domains = BTreeMap::<_, Vec<_>>::new();
-        // A domain that several tenants of the settings share belongs to the first tenant in the file.
-        let in_settings = self.configured.tenants.iter().map(|tenant| (&tenant.name, &tenant.domains));
-        let tenants = in_settings.chain(self.claims.added());
-        let of_tenants = tenants.flat_map(|(name, domains)| domains.iter().map(move |domain| (domain, name)));
-        let alone = self.configured.domains.iter().map(|domain| (domain, domain));
-        for (domain, name) in of_tenants.chain(alone) {
-            let is_shared = names.contains_key(domain)
-                && self
-                    .configured
-                    .tenants
-                    .iter()
-                    .any(|tenant| tenant.name == *name && tenant.domains.contains(domain));
-            if !names.contains_key(domain) || is_shared {
-                names.entry(domain.clone()).or_insert_with(|| name.clone());
-                domains.entry(name.clone()).or_default().push(domain.clone());
-            }
+    /// Returns the domains of a tenant; none if there is no such tenant.
+    fn tenant_domains(&self, name: &str) -> Vec<String> {
+        let mut domains = Vec::new();
+        if self.is_in_settings(name) {
+            let tenants = self.domains.configured_tenants_named(name);
+            domains.extend(tenants.flat_map(|tenant| &tenant.domains).cloned());
+        } else if let Some(stored) = self.catalogue.tenants().get(name) {
+            domains
+                .extend(stored.domains.iter().filter(|domain| self.tenant_of(domain) == Some(name)).cloned());
         }
-        let configured: BTreeSet<_> = self.configured.domains.iter().collect();
-        let added = self
-            .catalogue
-            .domains()
-            .keys()
-            .filter(|domain| names.contains_key(*domain) && !configured.contains(domain));
-        self.domains = self.configured.domains.iter().chain(added).cloned().collect();
-        self.tenant_names = Arc::new(names);
-        self.tenant_domains = Arc::new(domains);
+        if self.tenant_of(name) == Some(name) && !domains.iter().any(|domain| domain == name) {
+            domains.push(name.to_owned());
+        }
+        domains
+    }
+
+    fn has_tenant(&self, name: &str) -> bool {
+        !self.tenant_domains(name).is_empty()
+    }
+
+    fn tenant_names(&self) -> BTreeSet<&str> {
+        self.possible_names().filter(|name| self.has_tenant(name)).collect()
+    }
+
+    /// Returns the names of all tenants, some of them twice, and names under which no domain is served.
+    fn possible_names(&self) -> impl Iterator<Item = &str> {
+        let Configured { domains, tenants, .. } = self.configured();
+        let of_settings = tenants.iter().map(|tenant| &tenant.name).chain(domains);
+        of_settings.chain(self.catalogue.tenants().keys()).map(String::as_str)
+    }
+
+    /// Returns the names of the tenants that have any of these domains. Tenants of the settings may share a domain.
+    fn tenants_with(&self, domains: &[String]) -> BTreeSet<&str> {
+        let mut names = BTreeSet::new();
+        for domain in domains {
+            names.extend(self.tenant_of(domain));
+            names.extend(self.domains.configured_tenants_of(domain).map(|tenant| tenant.name.as_str()));
+        }
+        names
+    }
+
+    fn mail_domains_of(&self, name: &str) -> &[String] {
+        let policy = self.catalogue.tenants().get(name).and_then(|tenant| tenant.login.as_ref());
+        policy.map_or(&[], |policy| &policy.mail_domains)
+    }
+
+    fn index_mail_domains(&mut self) {
         let mut mail_domains = BTreeMap::new();
         for tenant in self.catalogue.tenants().values() {
             for domain in tenant.login.iter().flat_map(|policy| &policy.mail_domains) {
@@ -437,10 +459,15 @@ impl Tenancy {
             }
         }
         self.mail_domains = Arc::new(mail_domains);
-        let inactive =
-            self.catalogue.tenants().values().filter(|tenant| tenant.standing() != TenantStanding::Active);
-        self.suspended = Arc::new(inactive.flat_map(|tenant| self.own_domains(&tenant.name)).collect());
     }
+}
+
+/// Allocates nothing for names in ASCII, because a new name is compared with the names of all tenants.
+fn differ_only_in_case(one: &str, other: &str) -> bool {
+    if one.is_ascii() && other.is_ascii() {
+        return one.eq_ignore_ascii_case(other);
+    }
+    one.to_lowercase() == other.to_lowercase()
 }
 
 fn checked_columns(typed: &[String]) -> Result<Vec<String>, BadChange> {
@@ -499,13 +526,14 @@ fn words(typed: &[String]) -> impl Iterator<Item = &str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::for_one_tenant;
     use crate::testing::{OPERATOR, applied, company, rights, texts};
 
     #[test]
     fn a_tenant_adds_its_domains_and_the_settings_win() {
         let tenancy = with(&company(), &request("acme", &["Acme.Example., acme.test"])).unwrap();
 
-        assert_eq!(**tenancy.domains(), ["lab.test", "other.test", "acme.example", "acme.test"]);
+        assert_eq!(tenancy.served().to_vec(), ["lab.test", "other.test", "acme.example", "acme.test"]);
         assert_eq!(tenancy.domains_of("acme"), ["acme.example", "acme.test"]);
         assert_eq!(
             (tenancy.tenant_of("acme.test"), tenancy.tenant_of("other.test")),
@@ -520,6 +548,21 @@ mod tests {
             with(&tenancy, &request("beta", &["acme.test"])).unwrap_err().fault,
             "acme.test belongs to the tenant acme"
         );
+    }
+
+    #[test]
+    fn only_the_operator_finds_one_tenant_by_its_name_or_a_domain() {
+        let tenancy = with(&company(), &request("acme", &["acme.example", "acme.test"])).unwrap();
+        let found = |rights| {
+            let tenants = tenancy.shown_tenants(&rights).into_iter().filter_map(|shown| shown.tenant);
+            tenants.map(|tenant| format!("{}: {}", tenant.name, tenant.domains.join(" "))).collect::<Vec<_>>()
+        };
+
+        assert_eq!(found(for_one_tenant("acme")), ["acme: acme.example acme.test"]);
+        assert_eq!(found(for_one_tenant("Acme.test")), ["acme: acme.example acme.test"]);
+        assert_eq!(found(rights("acme.test")), ["acme: acme.test"]);
+        assert!(found(for_one_tenant("nobody")).is_empty());
+        assert!(found(ConnectorRights { is_operator: false, ..for_one_tenant("acme") }).is_empty());
     }
 
     #[test]

@@ -12,8 +12,6 @@ pub(crate) struct Environment {
     pub config: AgentConfig,
     /// The newest catalogue together with the settings.
     pub tenancy: Tenancy,
-    /// Which users may watch which across domains, by the settings and the catalogue.
-    pub tenants: Tenants,
     /// The groups of the presentities, after all splits.
     pub slots: SlotTable,
     /// The level of the cluster. That of the group follows with the next Boot.
@@ -28,7 +26,6 @@ impl Environment {
     pub fn new(config: AgentConfig) -> Environment {
         Environment {
             tenancy: tenancy_of(&config),
-            tenants: config.configured_tenants.clone(),
             slots: config.initial_slots.clone(),
             level: config.level,
             has_pbx: false,
@@ -37,7 +34,7 @@ impl Environment {
         }
     }
 
-    /// Joins the catalogue with other domains and tenants of the settings. Call [`Self::follow_tenancy`] next.
+    /// Joins the catalogue with other domains and tenants of the settings.
     pub fn set_customers(&mut self, domains: &[String], tenants: &Tenants) {
         self.config.domains = domains.to_vec();
         self.config.configured_tenants = tenants.clone();
@@ -45,20 +42,13 @@ impl Environment {
         self.tenancy.set_catalogue(before.catalogue);
     }
 
-    /// Derives `tenants` again. Returns whether a watcher in a domain that was served `before` may have other rights. A new customer
-    /// must not cause a question to billing about every subscription of the other customers.
-    pub fn follow_tenancy(&mut self, before: &Tenancy) -> bool {
-        let tenants = self.config.configured_tenants.with_added(&self.tenancy);
-        let former = std::mem::replace(&mut self.tenants, tenants);
-        let has_lost_domain = before.domains().iter().any(|domain| self.tenancy.tenant_of(domain).is_none());
-        has_lost_domain || !self.tenants.extends(&former, |domain| before.tenant_of(domain).is_none())
-    }
-
     pub fn serves(&self, domain: &str) -> bool {
         // A domain may end with the dot of the DNS root.
         let domain = domain.strip_suffix('.').unwrap_or(domain);
-        self.config.domains.iter().any(|ours| ours.eq_ignore_ascii_case(domain))
+        // The lookup comes first, because the settings may have thousands of domains.
+        self.tenancy.tenant_of(domain).is_some()
             || self.tenancy.tenant_of(&domain.to_ascii_lowercase()).is_some()
+            || self.config.domains.iter().any(|ours| ours.eq_ignore_ascii_case(domain))
     }
 
     /// Returns whether the state of this presentity is in the group of the agent.
@@ -70,5 +60,5 @@ impl Environment {
 /// Returns the tenancy of the settings alone.
 fn tenancy_of(config: &AgentConfig) -> Tenancy {
     let peers = config.peers.iter().flat_map(|peer| peer.domains.iter().chain([&peer.name]).cloned());
-    Tenancy::new(config.configured_tenants.configured(config.domains.clone(), peers.collect()))
+    config.configured_tenants.tenancy(config.domains.clone(), peers.collect())
 }

@@ -51,7 +51,7 @@ pub fn tenant_for(tenancy: &Tenancy, typed: &str) -> Result<(String, Issuer), Lo
     let name = if typed.is_empty() {
         let with_issuer = tenants.values().filter(|tenant| tenant.issuer.is_some());
         only(with_issuer.map(|tenant| &*tenant.name).filter(|name| !tenancy.domains_of(name).is_empty()))
-    } else if let Some(name) = [typed, &domain].into_iter().find(|name| tenants.contains_key(*name)) {
+    } else if let Some(name) = [typed, &domain].into_iter().find(|name| tenants.contains_key(name)) {
         Some(name)
     } else if let Some(name) = tenancy.tenant_of(&domain).or_else(|| tenancy.tenant_of_mail_domain(&domain)) {
         Some(name)
@@ -125,7 +125,7 @@ fn tenant_by_people<'s>(
         return Ok(in_domain.first().copied());
     }
     let has_issuer =
-        |name: &&str| tenancy.catalogue.tenants().get(*name).is_some_and(|tenant| tenant.issuer.is_some());
+        |name: &&str| tenancy.catalogue.tenants().get(name).is_some_and(|tenant| tenant.issuer.is_some());
     let tenants = with_mail(tenancy, mail).filter_map(|person| tenant_of(tenancy, &person));
     // A guess could send the person to the log-in form of another company.
     only(tenants.filter(has_issuer).collect::<BTreeSet<_>>()).map(Some).ok_or(LoginRefusal::TenantAmbiguous)

@@ -158,7 +158,7 @@ impl Office for ManagerOffice {
         let integrations = &self.started().integrations;
         integrations.set_suspended(tenancy.suspended_domains());
         integrations.set_catalogue(tenancy.catalogue.documents());
-        integrations.set_served_domains(tenancy.domains());
+        integrations.set_served_domains(tenancy.served());
     }
 
     fn jobs(&self, group: Group, slots: &SlotTable, driver: mpsc::Sender<DriverInput>) -> Box<dyn GroupJobs> {

@@ -87,7 +87,7 @@ impl PbxAnswers {
         pbx.kind.or(recognised).or(of_ami).or(of_event_socket).or(answered)
     }
 
-    /// Returns what works, what fails and what is missing. `served`: the domains of the cluster.
+    /// Returns what works, what fails and what is missing. `served`: the served domains, at least those that the entry names.
     pub fn findings(&self, pbx: &CheckedPbx, served: &[String]) -> Vec<CheckFinding> {
         let mut all = Vec::new();
         let mut add = |part, found: Vec<(CheckVerdict, String)>| {

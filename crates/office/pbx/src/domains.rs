@@ -8,26 +8,63 @@ use crate::checked::CheckedPbx;
 use crate::settings::PbxSettings;
 use crate::values::BadPbx;
 
-/// Returns the key of the entry for each domain that has a PBX: its own entry, else the first entry that names it, else the first entry
-/// with `*`. An entry that cannot be used has no settings, and keeps its own domain.
-pub fn assign_domains(
-    entries: &[(&String, Option<&PbxSettings>)],
-    served: &[String],
+/// The hosts that the entries claim, so that the hosts of one entry follow without reading the other entries.
+#[derive(Default)]
+pub struct HostIndex {
+    /// The keys of the entries that serve a domain with this name, or state this host.
+    owners: BTreeMap<String, BTreeSet<String>>,
+    /// The keys of the entries whose server has this host.
+    servers: BTreeMap<String, BTreeSet<String>>,
+}
+
+/// Returns the key of the entry for each of some served domains without an entry of their own: the first entry that names the domain, else
+/// the first entry with `*`.
+pub fn assign_domains<'a>(
+    entries: impl Iterator<Item = &'a PbxSettings>,
+    domains: &[String],
 ) -> BTreeMap<String, String> {
-    let served: BTreeSet<&String> = served.iter().collect();
-    let mut keys: BTreeMap<_, _> = entries.iter().map(|&(key, _)| (key.clone(), key.clone())).collect();
-    let usable = || entries.iter().filter_map(|(_, settings)| *settings);
-    for settings in usable() {
-        for domain in settings.named_domains().filter(|domain| served.contains(domain)) {
+    let mut keys = BTreeMap::new();
+    if domains.is_empty() {
+        return keys;
+    }
+    let wanted: BTreeSet<&String> = domains.iter().collect();
+    let mut of_all = None;
+    for settings in entries {
+        for domain in settings.named_domains().filter(|domain| wanted.contains(domain)) {
             keys.entry(domain.clone()).or_insert_with(|| settings.domain.clone());
         }
+        of_all = of_all.or(settings.has_all_domains().then_some(&settings.domain));
     }
-    if let Some(settings) = usable().find(|settings| settings.has_all_domains()) {
-        for domain in served {
-            keys.entry(domain.clone()).or_insert_with(|| settings.domain.clone());
+    if let Some(key) = of_all {
+        for domain in domains {
+            keys.entry(domain.clone()).or_insert_with(|| key.clone());
         }
     }
     keys
+}
+
+impl HostIndex {
+    /// `entries` has all entries, each with the domains that it serves.
+    pub fn new<'a>(entries: impl Iterator<Item = (&'a CheckedPbx, &'a BTreeSet<String>)>) -> HostIndex {
+        let mut index = HostIndex::default();
+        for (pbx, served) in entries {
+            let key = &pbx.settings.domain;
+            for domain in served {
+                index.owners.entry(domain.clone()).or_default().insert(key.clone());
+            }
+            // A tenant may enter any server, and could make the lamps of another tenant dark.
+            if pbx.guard.is_some() {
+                continue;
+            }
+            if let Some(host) = pbx.stated_host() {
+                index.owners.entry(host).or_default().insert(key.clone());
+            }
+            for host in pbx.server_hosts() {
+                index.servers.entry(host).or_default().insert(key.clone());
+            }
+        }
+        index
+    }
 }
 
 impl CheckedPbx {
@@ -47,32 +84,19 @@ impl CheckedPbx {
         Ok(())
     }
 
-    /// Returns the hosts at the PBX whose users count for `domains`. `entries` has all entries, each with the domains that it serves.
-    pub fn hosts<'a>(
-        &self,
-        domains: &BTreeSet<String>,
-        entries: impl Iterator<Item = (&'a CheckedPbx, &'a BTreeSet<String>)>,
-    ) -> PbxHosts {
+    /// Returns the hosts at the PBX whose users count for `domains`.
+    pub fn hosts(&self, domains: &BTreeSet<String>, index: &HostIndex) -> PbxHosts {
         let domain = &self.settings.domain;
         let mut hosts = PbxHosts::of(domains.iter().cloned());
         if self.settings.event_socket.is_none() || !domains.iter().eq([domain]) {
             return hosts;
         }
         hosts.domains.extend(self.stated_host().map(|host| (host, domain.clone())));
-        let mut fallback: BTreeMap<_, _> = self.server_hosts().map(|host| (host, BTreeSet::new())).collect();
-        for (other, served) in entries.filter(|(other, _)| other.settings.domain != *domain) {
-            fallback.retain(|host, _| !served.contains(host));
-            // A tenant may enter any server, and could make the lamps of another tenant dark.
-            if other.guard.is_some() {
-                continue;
-            }
-            if let Some(host) = other.stated_host() {
-                fallback.remove(&host);
-            }
-            for host in other.server_hosts() {
-                if let Some(others) = fallback.get_mut(&host) {
-                    others.insert(other.settings.domain.clone());
-                }
+        let mut fallback = BTreeMap::new();
+        for host in self.server_hosts() {
+            if index.owners.get(&host).into_iter().flatten().all(|owner| owner == domain) {
+                let others = index.servers.get(&host).into_iter().flatten().filter(|other| *other != domain);
+                fallback.insert(host, others.cloned().collect());
             }
         }
         hosts.fallback = Some(HostFallback { domain: domain.clone(), hosts: fallback });
@@ -100,13 +124,11 @@ mod tests {
     fn the_star_gets_the_served_domains_that_no_entry_names() {
         let switch = entry("a", &["*"]);
         let other = entry("b", &["c", "gone"]);
-        let unusable = "d".to_owned();
-        let entries = [(&switch.domain, Some(&switch)), (&other.domain, Some(&other)), (&unusable, None)];
 
-        let keys = assign_domains(&entries, &["a", "b", "c", "d", "e"].map(String::from));
+        let keys = assign_domains([&switch, &other].into_iter(), &["c", "e"].map(String::from));
 
         let keys: Vec<_> = keys.iter().map(|(domain, key)| format!("{domain}:{key}")).collect();
-        assert_eq!(keys, ["a:a", "b:b", "c:b", "d:d", "e:a"]);
+        assert_eq!(keys, ["c:b", "e:a"]);
     }
 
     #[test]
@@ -137,7 +159,8 @@ mod tests {
             let other = at_switch(other);
             let served = [other.settings.domain.clone()].into();
 
-            let hosts = acme.hosts(&["acme.test".into()].into(), [(&other, &served)].into_iter());
+            let hosts =
+                acme.hosts(&["acme.test".into()].into(), &HostIndex::new([(&other, &served)].into_iter()));
 
             assert!(hosts.domains.keys().eq(["acme.test"]));
             assert_eq!(hosts.fallback.unwrap().hosts.remove("switch.test").map(Vec::from_iter), rivals);
@@ -149,8 +172,9 @@ mod tests {
         let stated = at_switch(json!({ "domain": "acme.test", "host": "phones.test" }));
         let shared = at_switch(json!({ "domain": "acme.test", "domains": ["*"] }));
 
-        let of_stated = stated.hosts(&["acme.test".into()].into(), std::iter::empty());
-        let of_shared = shared.hosts(&["acme.test".into(), "globex.test".into()].into(), std::iter::empty());
+        let of_stated = stated.hosts(&["acme.test".into()].into(), &HostIndex::default());
+        let of_shared =
+            shared.hosts(&["acme.test".into(), "globex.test".into()].into(), &HostIndex::default());
 
         assert_eq!(of_stated.domains["phones.test"], "acme.test");
         assert_eq!(of_shared.fallback, None);

@@ -31,7 +31,7 @@ pub use checked::CheckedPbx;
 pub use connection::{
     CallOrder, ControlEvent, ControlFailure, ControlTask, list_endpoints, list_extensions, try_control,
 };
-pub use domains::assign_domains;
+pub use domains::{HostIndex, assign_domains};
 pub use login_budget::{LoginBudget, LoginTurn};
 pub use pbxs::Pbxs;
 pub use proxy::upstream::locate::Destination;

@@ -335,7 +335,7 @@ mod tests {
         ] {
             let (after, problems) = listed(&before, &accounts);
 
-            assert_eq!(after.catalogue.tenants(), before.catalogue.tenants(), "{reason}");
+            assert!(after.has_same_tenants(&before), "{reason}");
             assert!(problems.len() == 1 && problems[0].contains(reason), "{reason}: {problems:?}");
         }
     }

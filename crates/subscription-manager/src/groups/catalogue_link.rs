@@ -1,11 +1,10 @@
 //! Reads and changes the catalogue for the services and jobs of a manager.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catalogue::{BadChangeKind, CatalogueRefusal, Editor, PersonChange, Tenancy};
+use catalogue::{BadChangeKind, CatalogueRefusal, DomainTable, Editor, PersonChange, Tenancy};
 use placement::{GroupId, PresentityKey};
 use presence::format::resource_lists::MAX_ENTRIES;
 use presence_agent::api::{ApiReply, ApiRequest, CatalogueState, Cause, ChangeCatalogue, Write};
@@ -48,8 +47,8 @@ impl MemberApi {
     }
 
     /// Returns the served domains: those of the settings, and those of the catalogue.
-    pub fn domains(&self) -> Result<Arc<[String]>, Status> {
-        self.catalogue.borrow().as_ref().map(|state| state.tenancy.domains().clone()).ok_or_else(not_serving)
+    pub fn domains(&self) -> Result<DomainTable, Status> {
+        self.catalogue.borrow().as_ref().map(|state| state.tenancy.served().clone()).ok_or_else(not_serving)
     }
 
     /// Returns the catalogue of this replica. A manager without a majority has none, because it would accept revoked tokens.

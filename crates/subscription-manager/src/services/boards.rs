@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::time::Duration;
 
-use catalogue::Tenancy;
+use catalogue::{DomainTable, Tenancy};
 use futures_util::future::try_join_all;
 use futures_util::stream::BoxStream;
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -155,7 +155,7 @@ impl Content {
 fn places(
     request: &v1::FollowBoardRequest,
     content: Content,
-    domains: &[String],
+    domains: &DomainTable,
 ) -> Result<(Vec<Place>, Vec<Tile>), Status> {
     let mut places = Vec::new();
     let mut rejected = Vec::new();

@@ -1,6 +1,7 @@
 //! Conversion between the values of the agent and the messages of the gRPC API.
 
 use call_rules::Decision;
+use catalogue::DomainTable;
 use cluster::{
     Group, MemberAction, MemberState, MemberStatus, MemberSupport, MembersStatus, Role, UpgradeStatus,
 };
@@ -86,7 +87,7 @@ pub fn explanation(explained: Explanation, topology: &Topology) -> v1::Explanati
 pub fn set_source(
     request: v1::PublishRequest,
     write: Write,
-    domains: &[String],
+    domains: &DomainTable,
 ) -> Result<SetSource, Reason> {
     let presentity = presentity(&request.presentity, domains)?;
     let credentials = credentials(request.credentials)?;
@@ -124,7 +125,7 @@ pub fn dial(
     request: v1::DialRequest,
     write: Write,
     feature_code: &str,
-    domains: &[String],
+    domains: &DomainTable,
 ) -> Result<(Status, SetSource), Reason> {
     let presentity = presentity(&request.account, domains)?;
     let dialled = FeatureCode::parse(feature_code, &request.code, &request.digit);
@@ -145,7 +146,7 @@ pub fn dial(
 pub fn remove_source(
     request: v1::RemoveRequest,
     write: Write,
-    domains: &[String],
+    domains: &DomainTable,
 ) -> Result<SetSource, Reason> {
     let presentity = presentity(&request.presentity, domains)?;
     let credentials = credentials(request.credentials)?;
@@ -421,8 +422,7 @@ mod tests {
             contacts: contacts.iter().map(contact).collect(),
             ..v1::PublishRequest::default()
         };
-        set_source(request, Write::internal(), &["lab.test".to_owned()])
-            .map(|change| change.state.expect("it says something"))
+        set_source(request, Write::internal(), &lab()).map(|change| change.state.expect("it says something"))
     }
 
     #[test]
@@ -469,7 +469,7 @@ mod tests {
             ..v1::PublishRequest::default()
         };
 
-        let refused = set_source(request, Write::internal(), &["lab.test".to_owned()]).unwrap_err();
+        let refused = set_source(request, Write::internal(), &lab()).unwrap_err();
 
         assert!(refused.to_string().contains("`expires` is 1798135200 seconds"), "{refused}");
     }
@@ -481,7 +481,7 @@ mod tests {
             digit: digit.into(),
             note: String::new(),
         };
-        dial(request, Write::internal(), "*48", &["lab.test".to_owned()])
+        dial(request, Write::internal(), "*48", &lab())
     }
 
     #[test]
@@ -501,5 +501,9 @@ mod tests {
     fn a_wrong_code_or_digit_is_refused_with_the_valid_ones() {
         assert!(dialled("*99", "5").unwrap_err().to_string().contains("*48"));
         assert!(dialled("*48", "9").unwrap_err().to_string().contains("5 do not disturb"));
+    }
+
+    fn lab() -> DomainTable {
+        DomainTable::new(catalogue::Configured { domains: vec!["lab.test".to_owned()], ..Default::default() })
     }
 }

@@ -54,13 +54,16 @@ impl Catalogue {
 
     /// Records the domains that the tenants have lost since `before`, and those tenants.
     pub fn note_released(&mut self, before: &Catalogue) {
-        if Arc::ptr_eq(&self.domains, &before.domains) {
-            return;
+        let mut lost = KnownCustomers::default();
+        for domain in self.domains.changed_since(&before.domains) {
+            if let Some(tenant) = before.domains.get(domain)
+                && self.domains.get(domain) != Some(tenant)
+            {
+                lost.domains.push(domain.to_owned());
+                lost.tenants.push(tenant.clone());
+            }
         }
-        let lost =
-            before.domains.iter().filter(|(domain, tenant)| self.domains.get(*domain) != Some(*tenant));
-        let (domains, tenants) = lost.map(|(domain, tenant)| (domain.clone(), tenant.clone())).unzip();
-        self.note_customers(KnownCustomers { domains, tenants });
+        self.note_customers(lost);
     }
 
     pub(super) fn note_customers(&mut self, customers: KnownCustomers) {

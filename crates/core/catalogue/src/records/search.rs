@@ -266,7 +266,8 @@ mod tests {
             ("desk220@mail.test", &[220]),
             ("desk220@mail", &[]),
         ] {
-            let query = PeopleQuery { domains: tenancy.domains(), search, ..PeopleQuery::default() };
+            let domains = tenancy.served().to_vec();
+            let query = PeopleQuery { domains: &domains, search, ..PeopleQuery::default() };
             let page = tenancy.catalogue.page(query, &|_| true, 0..10);
 
             assert_eq!(
@@ -282,7 +283,8 @@ mod tests {
     fn every_word_is_found_in_the_name_the_department_or_an_address_without_case_and_accents() {
         let tenancy = company();
         let found = |search| {
-            let query = PeopleQuery { domains: tenancy.domains(), search, ..PeopleQuery::default() };
+            let domains = tenancy.served().to_vec();
+            let query = PeopleQuery { domains: &domains, search, ..PeopleQuery::default() };
             tenancy.catalogue.find(query).map(|found| found.address().to_owned()).collect::<Vec<_>>()
         };
 

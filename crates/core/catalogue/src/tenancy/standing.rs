@@ -12,7 +12,7 @@ use proto::v1::{CatalogueChange, ConnectorRights, Person, SetTenantRequest, Tena
 
 use super::Tenancy;
 use crate::BadChangeKind::{Conflict, Forbidden, Invalid};
-use crate::{BadChange, PersonChange, change, domain_of, names};
+use crate::{BadChange, PersonChange, change, domain_of};
 
 /// The bytes of the addresses without a person that one command erases.
 const MAX_ADDRESS_BYTES: usize = 8 * 1_024;
@@ -52,14 +52,14 @@ impl Tenancy {
     }
 
     /// Returns the erasures of the people in these domains, and the records of other people without their aliases there. `None` while
-    /// erasures are running. Decodes all people.
+    /// erasures are running.
     pub fn people_to_remove(&self, domains: &[String]) -> Option<Vec<PersonChange>> {
         let is_inside = |name: &str| domains.iter().any(|domain| domain == domain_of(name));
         if self.catalogue.leaving().any(|(address, _)| is_inside(address.as_str())) {
             return None;
         }
         let mut changes = Vec::new();
-        for mut person in self.catalogue.people().filter(|person| names(person).any(is_inside)) {
+        for mut person in self.catalogue.named_in(domains) {
             if person.erasure > 0 {
                 return None;
             }
@@ -119,10 +119,7 @@ impl Tenancy {
         if request.standing.is_some_and(|standing| !TenantStanding::is_valid(standing)) {
             return Err(Invalid.because("this manager does not know the state", "finish the upgrade"));
         }
-        if removes
-            && self.tenant_domains.contains_key(name)
-            && (self.is_in_settings(name) || tenant.domains.is_empty())
-        {
+        if removes && self.has_tenant(name) && (self.is_in_settings(name) || tenant.domains.is_empty()) {
             return Err(Conflict.because(
                 format!("{name} is in the settings of the managers"),
                 "erase its people, and remove it there",
@@ -140,10 +137,8 @@ impl Tenancy {
         Ok(())
     }
 
-    fn tenant_sharing_with(&self, name: &str) -> Option<&String> {
-        let own = self.tenant_domains.get(name)?;
-        let mut others = self.tenant_domains.iter().filter(|(other, _)| *other != name);
-        others.find(|(_, domains)| domains.iter().any(|domain| own.contains(domain))).map(|(other, _)| other)
+    fn tenant_sharing_with(&self, name: &str) -> Option<&str> {
+        self.tenants_with(&self.tenant_domains(name)).into_iter().find(|other| *other != name)
     }
 }
 

@@ -34,15 +34,15 @@ impl Tenancy {
     /// Returns the changes that record a count, each for a command of its own. There are none if no figure of the day rises.
     pub fn record_usage(&self, counted: &[DomainUsage], now: u64) -> Vec<CatalogueChange> {
         let mut tenants = BTreeMap::new();
-        for name in self.tenant_domains.keys() {
+        for name in self.tenant_names() {
             let domains = self.own_domains(name);
             let usage = TenantUsage {
-                tenant: name.clone(),
+                tenant: name.to_owned(),
                 people: u32::try_from(self.catalogue.invoiced_in(&domains)).unwrap_or(u32::MAX),
                 is_suspended: domains.iter().any(|domain| self.is_suspended(domain)),
                 ..TenantUsage::default()
             };
-            tenants.insert(name.as_str(), usage);
+            tenants.insert(name, usage);
         }
         for part in counted.iter().filter(|part| !self.is_suspended(&part.domain)) {
             if let Some(name) = self.tenant_of(&part.domain)
@@ -76,10 +76,7 @@ impl Tenancy {
         // An empty table for a mistyped name would be an invoice over nothing.
         let has_name = |day: UsageDay| day.tenants.iter().any(|usage| usage.tenant == name);
         let ever = String::new()..=Date::MAX.to_string();
-        if !name.is_empty()
-            && !self.tenant_domains.contains_key(&name)
-            && !self.catalogue.usage(&ever).any(has_name)
-        {
+        if !name.is_empty() && !self.has_tenant(&name) && !self.catalogue.usage(&ever).any(has_name) {
             return Err(Missing.because(
                 format!("there is no tenant {name:?}, and no usage under that name"),
                 "leave the tenant out to get all names",

@@ -1,10 +1,10 @@
 //! Connects the agent with the catalogue: what a new version means for subscriptions, the requests that wait for it, and the duties of
 //! [`crate::features::catalogue`].
 
-use std::sync::Arc;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use catalogue::{Catalogue, CatalogueNews, Tenancy};
+use catalogue::{Catalogue, CatalogueNews, Tenancy, TenantChanges};
 use document_kinds::DocumentKind;
 use placement::timeouts;
 use sip::Instant;
@@ -67,21 +67,21 @@ impl Agent {
 
     /// Applies the catalogue and the customers of the settings that have replaced `before`.
     pub(super) fn follow_tenancy(&mut self, before: &Tenancy, news: &CatalogueNews, now: Now) {
-        // A tenancy collects its domains again after each change of a tenant.
-        let has_same_records = Arc::ptr_eq(before.domains(), self.env.tenancy.domains());
-        let was_suspended = before.suspended_domains();
-        let has_other_tenants = !has_same_records && self.env.follow_tenancy(before);
-        if !has_same_records {
-            self.gate.set_tenants(&self.env.tenancy);
-        }
+        let changes = if self.env.tenancy.has_same_tenants(before) {
+            TenantChanges::default()
+        } else {
+            self.env.tenancy.changes_since(before)
+        };
+        self.gate.set_tenants(&self.env.tenancy, &changes);
         if !self.status.booted {
             return;
         }
         self.follow_catalogue(&before.catalogue, now);
         self.jobs.handle_people(&context!(self, now), before, &news.people);
         self.notifier.lists.handle_catalogue(&self.env.tenancy, news);
-        let has_other_standings = !has_same_records && was_suspended != self.env.tenancy.suspended_domains();
-        if has_other_standings {
+        self.notifier.lists.handle_tenants(&changes);
+        let was_suspended = before.suspended_domains();
+        if was_suspended != self.env.tenancy.suspended_domains() {
             let cx = &context!(self, now);
             self.notifier.note_suspensions(cx);
             for domain in was_suspended.difference(cx.env.tenancy.suspended_domains()) {
@@ -89,14 +89,30 @@ impl Agent {
             }
         }
         // Billing's answers do not depend on the people.
-        if has_other_tenants || has_other_standings || self.env.config.has_accounts && news.concerns_all {
+        if changes.concerns_all || self.env.config.has_accounts && news.concerns_all {
             self.handle_invalidated(&Invalidated::All, now);
+        } else if !changes.concerned.is_empty() {
+            self.recheck_domains(&changes.concerned, now);
         }
         // Only a report that names an account removes its phones.
         if self.env.config.has_accounts && !news.people.is_empty() {
             self.notifier.note_passwords(&context!(self, now), &before.catalogue, news);
             self.handle_invalidated(&Invalidated::Accounts(news.people.iter().cloned().collect()), now);
         }
+    }
+
+    /// Authorises again what concerns the users of some domains. Billing is not asked about the other customers.
+    fn recheck_domains(&mut self, domains: &BTreeSet<String>, now: Now) {
+        // A domain may pass to another customer, who must not be served by the answers about the former customer.
+        if domains.iter().any(|domain| self.env.tenancy.tenant_of(domain).is_none()) {
+            self.billing.handle_invalidated(&Invalidated::All, now.monotonic);
+        }
+        let cx = &mut context!(self, now);
+        self.addresses.verify_domains(cx, domains);
+        self.notifier.recheck_domains(cx, domains);
+        // A board is not indexed by the domain of its reader.
+        cx.outbox.push(AgentOutput::Invalidated(Invalidated::All));
+        self.finish_input(now);
     }
 
     /// Takes the subscriptions of this node once its Boot is in the log. Without the catalogue it would reject the watchers of some tenants.

@@ -50,6 +50,11 @@ impl Addresses {
         }
     }
 
+    /// Asks again for the users of the aliases in some domains.
+    pub fn verify_domains(&mut self, cx: &Context<'_>, domains: &BTreeSet<String>) {
+        self.verify(cx, cx.shard.all_aliases().filter(|alias| domains.contains(alias.domain())).cloned());
+    }
+
     /// Asks for the users of the addresses that new rules name and the stored rules do not. Billing need not name the aliases
     /// of a watcher.
     pub fn note_rules(

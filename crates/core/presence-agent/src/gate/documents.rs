@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use call_rules::{CallRules, TargetLimits};
-use catalogue::Tenancy;
+use catalogue::{Tenancy, TenantChanges};
 use document_kinds::DocumentKind;
 use limits::Cache;
 use placement::PresentityKey;
@@ -77,15 +77,17 @@ impl Documents {
     }
 
     /// Adopts the options of the tenants, and drops all documents if the options have changed.
-    pub fn set_tenants(&mut self, tenancy: &Tenancy) {
-        let limits = tenancy
-            .domains()
-            .iter()
-            .filter_map(|domain| Some((domain.clone(), tenancy.target_limits(domain)?)));
-        let limits = limits.collect();
-        if self.options.target_limits != limits {
-            self.options.target_limits = limits;
+    pub fn set_tenants(&mut self, tenancy: &Tenancy, changes: &TenantChanges) {
+        for domain in &changes.touched {
+            let limits = tenancy.target_limits(domain);
+            if self.options.target_limits.get(domain) == limits.as_ref() {
+                continue;
+            }
             self.cache.clear();
+            match limits {
+                Some(limits) => self.options.target_limits.insert(domain.clone(), limits),
+                None => self.options.target_limits.remove(domain),
+            };
         }
     }
 

@@ -89,8 +89,8 @@ impl Caches {
         self.documents.forget_old(now)
     }
 
-    pub fn set_tenants(&mut self, tenancy: &catalogue::Tenancy) {
-        self.documents.set_tenants(tenancy);
+    pub fn set_tenants(&mut self, tenancy: &catalogue::Tenancy, changes: &catalogue::TenantChanges) {
+        self.documents.set_tenants(tenancy, changes);
     }
 
     /// Returns the stored documents that could not be parsed since the last call.
@@ -110,9 +110,9 @@ impl Gate<'_> {
         match (self.env.config.peer_of(own), self.env.config.peer_of(domain)) {
             (_, Some(_)) => self.env.serves(own),
             (Some(peer), None) => {
-                self.env.tenants.may_watch(own, domain) || self.env.tenants.may_watch(&peer.name, domain)
+                self.env.tenancy.may_watch(own, domain) || self.env.tenancy.may_watch(&peer.name, domain)
             }
-            (None, None) => self.env.tenants.may_watch(own, domain),
+            (None, None) => self.env.tenancy.may_watch(own, domain),
         }
     }
 
@@ -302,7 +302,7 @@ impl Gate<'_> {
             self.env.tenancy.is_user_suspended(watcher) || self.env.tenancy.is_user_suspended(presentity);
         let (decided_by, handling) = match &permit {
             // An unrelated tenant must not learn of the suspension.
-            _ if is_suspended && self.env.tenants.may_watch(domain_of(watcher), domain_of(presentity)) => {
+            _ if is_suspended && self.env.tenancy.may_watch(domain_of(watcher), domain_of(presentity)) => {
                 ("suspended", Handling::Block)
             }
             _ if !self.may_reach(watcher, domain_of(presentity)) || self.is_other_tenant(billing) => {
@@ -377,7 +377,7 @@ impl Gate<'_> {
         let own = &billing.tenant;
         let other = &billing.presentity_tenant;
         let separates = self.env.config.settings.is_on(FoundingSwitch::SeparateTenants, self.shard);
-        separates && !own.is_empty() && !other.is_empty() && !self.env.tenants.may_watch_named(own, other)
+        separates && !own.is_empty() && !other.is_empty() && !self.env.tenancy.may_watch_named(own, other)
     }
 
     /// As [`Self::subscription_state`]. `addresses`: aliases of the watcher that may not be in the log yet.

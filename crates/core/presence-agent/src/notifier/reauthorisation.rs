@@ -1,6 +1,8 @@
 //! Reauthorisation of existing subscriptions after billing reported changed accounts (RFC 3856 section 6.6.2, RFC
 //! 6665 section 4.2.2). Each owner requests it for its own subscriptions; a changed decision goes into the log.
 
+use std::collections::BTreeSet;
+
 use catalogue::{Catalogue, CatalogueNews};
 use placement::PresentityKey;
 use presence::position::Position;
@@ -27,6 +29,24 @@ impl Notifier {
             for account in accounts {
                 self.add_account(cx, RecheckLane::Named, account_hash(account.as_str()));
             }
+        }
+        self.request_rechecks();
+    }
+
+    /// Authorises the subscriptions by and to the users of some domains again, and the lists with such users.
+    pub fn recheck_domains(&mut self, cx: &Context<'_>, domains: &BTreeSet<String>) {
+        // The report covers the subscriptions that are on their way to the log, or that this node takes over soon.
+        let keys = domains.iter().map(|domain| PresentityKey::of_domain(domain)).collect();
+        self.rechecks.report(&Invalidated::Accounts(keys), cx.now.monotonic);
+        let is_inside = |address: &str| domains.contains(catalogue::domain_of(address));
+        for (id, subscription) in cx.shard.subscriptions() {
+            let dialog = &subscription.dialog;
+            if is_inside(dialog.watcher()) || is_inside(dialog.presentity()) {
+                self.recheck_later(cx, id);
+            }
+        }
+        for id in self.lists.with_users_in(domains) {
+            self.recheck_later(cx, id);
         }
         self.request_rechecks();
     }
@@ -286,9 +306,32 @@ fn is_suspended(cx: &Context<'_>, dialog: &Dialog) -> bool {
 mod tests {
     use super::*;
     use crate::agent::testing::config;
+    use crate::api::{ApiRequest, ApiTicket, ChangeCatalogue, Write};
     use crate::auth::BillingDecision;
     use crate::driver::Input;
     use crate::subscriber::testing::Office;
+
+    #[test]
+    fn the_suspension_of_a_tenant_ends_its_subscriptions_and_asks_billing_about_no_other_customer() {
+        let domains = vec!["lab.test".to_owned(), "acme.test".to_owned()];
+        let mut office = Office::start(crate::AgentConfig { domains, ..config(false) });
+        let of_lab = office.watch("alice@lab.test", "bob@lab.test", "presence");
+        let of_acme = office.watch("carol@acme.test", "dave@acme.test", "presence");
+        let across = office.watch("carol@acme.test", "bob@lab.test", "presence");
+        let standing = v1::TenantStanding::Suspended.into();
+        let suspended = v1::Tenant { name: "acme.test".into(), standing, ..v1::Tenant::default() };
+        let change =
+            ChangeCatalogue::one(&Write::internal(), v1::catalogue_change::Kind::SetTenant(suspended), None);
+        office.wait(2_000);
+        // A question about a subscription would end it.
+        office.billing = |_, answer| answer.decision = BillingDecision::Deny;
+
+        office.input(Input::Api(ApiTicket(1), ApiRequest::ChangeCatalogue(change)));
+        office.wait(2_000);
+
+        assert!([of_acme, across].iter().all(|call| office.shown(call).contains("reason=deactivated")));
+        assert!(office.shown(&of_lab).contains("Subscription-State: active"), "{}", office.shown(&of_lab));
+    }
 
     #[test]
     fn a_report_about_all_accounts_leaves_few_questions_open_at_slow_billing_and_reaches_every_subscription()

@@ -21,7 +21,7 @@ use crate::shard::{SubscriptionId, account_hash};
 pub(crate) struct RecheckQueue {
     /// The number of reports so far. It dates requests to billing.
     count: u64,
-    /// The accounts reported lately, each with its last report.
+    /// The accounts reported lately, each with its last report. `@example.com` stands for all accounts of that domain.
     reported: BTreeMap<String, Report>,
     /// When the old reports are dropped next.
     next_sweep: Instant,
@@ -328,7 +328,8 @@ impl RecheckQueue {
             return None;
         }
         let reported = self.reported.get(account).copied();
-        [reported, self.all].into_iter().flatten().max_by_key(|reported| reported.count)
+        let of_domain = account.rfind('@').and_then(|at| self.reported.get(&account[at..])).copied();
+        [reported, of_domain, self.all].into_iter().flatten().max_by_key(|reported| reported.count)
     }
 }
 

@@ -12,8 +12,8 @@ use crate::error::{ApiError, ApiResult};
 use crate::gate::ApiGate;
 use crate::managers::ManagerClient;
 
-/// The rows of usage in one answer: a month of 10,000 tenants fits.
-const MAX_USAGE_ROWS: usize = 400_000;
+/// The rows of usage in one answer: a month of 30,000 tenants fits.
+const MAX_USAGE_ROWS: usize = 1_000_000;
 
 pub struct TenantApi {
     pub managers: Arc<ManagerClient>,
@@ -25,6 +25,15 @@ impl TenantApi {
         let mut tenants = self.gate.call::<op::FindTenants>(caller, Default::default()).await?.tenants;
         issuers::add_health(&self.managers, &mut tenants).await;
         Ok(tenants)
+    }
+
+    /// Returns the tenant with this name, if the caller may see it.
+    pub async fn get(&self, caller: &Caller, name: &str) -> ApiResult<Option<v1::ShownTenant>> {
+        let scope = self.gate.admit::<op::FindTenants>(caller, Default::default()).await?;
+        let mut tenants = self.gate.tenants_around(scope, name).await?;
+        tenants.retain(|shown| shown.tenant.as_ref().is_some_and(|tenant| tenant.name == name));
+        issuers::add_health(&self.managers, &mut tenants).await;
+        Ok(tenants.pop())
     }
 
     /// Adds, changes or removes a tenant. Sets `rights` of the request.

@@ -6,7 +6,7 @@ use axum::http::HeaderMap;
 use catalogue::BadChange;
 use http_api::json::RefusalReason;
 use placement::PresentityKey;
-use proto::{Right, op};
+use proto::{Right, op, v1};
 
 use crate::clients::caller::{Caller, ChosenTenant};
 use crate::clients::rights::Rights;
@@ -43,7 +43,7 @@ impl ApiGate {
     pub async fn within_tenant(&self, caller: Caller, name: &str) -> ApiResult<Caller> {
         let scope = self.access.scope(Right::Find, &caller)?;
         let is_operator = scope.is_operator;
-        let found = self.managers.read::<op::FindTenants>(scope).await?.tenants;
+        let found = self.tenants_around(scope, name).await?;
         let tenants = || found.iter().filter_map(|shown| shown.tenant.as_ref());
         let by_domain =
             || tenants().find(|tenant| tenant.domains.iter().any(|domain| domain.eq_ignore_ascii_case(name)));
@@ -56,6 +56,22 @@ impl ApiGate {
         };
         let chosen = ChosenTenant { name: tenant.name.clone(), domains: tenant.domains.clone() };
         Ok(Caller { tenant: is_operator.then(|| Arc::new(chosen)), ..caller })
+    }
+
+    /// Returns tenants of a scope, among them the tenant with this name or domain if there is one. Spares the operator all other tenants.
+    pub async fn tenants_around(
+        &self,
+        scope: v1::ConnectorRights,
+        name: &str,
+    ) -> ApiResult<Vec<v1::ShownTenant>> {
+        if catalogue::covers_all(&scope) {
+            let found = self.managers.read::<op::FindTenants>(catalogue::for_one_tenant(name)).await?.tenants;
+            // A manager of level 5 finds none.
+            if !found.is_empty() {
+                return Ok(found);
+            }
+        }
+        Ok(self.managers.read::<op::FindTenants>(scope).await?.tenants)
     }
 }
 

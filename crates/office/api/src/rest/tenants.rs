@@ -30,8 +30,8 @@ pub async fn tenants(
 }
 
 pub async fn tenant(service: Shared, caller: Caller, Segments(name): Segments) -> TaggedReply<json::Tenant> {
-    let found = service.tenants.list(&caller).await?.into_iter().find_map(|shown| {
-        let revision = shown.tenant.as_ref().filter(|tenant| tenant.name == name.trim())?.revision;
+    let found = service.tenants.get(&caller, name.trim()).await?.and_then(|shown| {
+        let revision = shown.tenant.as_ref()?.revision;
         Some(Tagged::at(revision.to_string(), shown.into()))
     });
     found.ok_or_else(|| ApiError::not_found(format!("there is no tenant {name:?}"), reasons::list_tenants()))

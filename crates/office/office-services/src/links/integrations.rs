@@ -1,21 +1,21 @@
 //! The connectors and PBXs of the settings and of the catalogue, checked and ready to run.
 //!
 //! Whether an entry can run depends on this manager's networks, certificates and DNS, so it is derived here and not in the catalogue. The
-//! drivers of all groups follow the entries.
+//! drivers of all groups follow the entries. A change touches only its own entries and domains, and a follower asks which these are.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use catalogue::{CatalogueDocuments, Layered};
+use catalogue::{CatalogueDocuments, DomainTable, Layered, NameMap};
 use connectors::{Connector, Connectors, StoredConnector};
 use control_link::PbxHosts;
 use document_kinds::DocumentKind;
 use metrics::gauge;
 use parking_lot::Mutex;
 use pbx::metrics::PBXS;
-use pbx::{CheckedPbx, Pbxs, Resolved, StoredPbx};
+use pbx::{CheckedPbx, HostIndex, Pbxs, Resolved, StoredPbx};
 use placement::PresentityKey;
 use proto::v1::UpstreamPbx;
 use sip::PbxKind;
@@ -48,7 +48,7 @@ pub struct IntegrationEntries {
     /// By the `domain` of the entry.
     pub pbxs: Layered<Integration<LocatedPbx>>,
     /// The key in `pbxs` of each domain that has a PBX.
-    pbx_keys: Arc<BTreeMap<String, String>>,
+    pbx_keys: NameMap<String>,
     /// The domains of suspended tenants.
     suspended: Arc<BTreeSet<String>>,
 }
@@ -73,10 +73,10 @@ pub struct LocatedPbx {
     _stops_lookups: Arc<DropGuard>,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Sources {
     catalogue: Arc<CatalogueDocuments>,
-    served_domains: Arc<[String]>,
+    served_domains: DomainTable,
     /// The domains for which the settings of a dispatcher have an upstream, and when a dispatcher last named them.
     own_upstreams: Option<(Vec<String>, Instant)>,
 }
@@ -107,7 +107,8 @@ impl Integrations {
                 entries.connectors.in_settings.insert(settings.name.clone(), in_settings(connector.clone()));
             }
         });
-        integrations.derive(&Sources::default());
+        let sources = integrations.sources.lock().clone();
+        integrations.derive(&sources, &sources, BTreeSet::new());
         integrations
     }
 
@@ -126,11 +127,6 @@ impl Integrations {
     /// Returns all entries, to show and to edit. Contact only those of [`Self::changes`].
     pub fn entries(&self) -> Arc<IntegrationEntries> {
         self.entries.lock().clone()
-    }
-
-    /// Returns the PBXs to which dispatchers relay. Those of suspended tenants are among them, because they carry emergency calls.
-    pub fn upstreams(&self) -> Vec<UpstreamPbx> {
-        if self.egress.hold().is_some() { Vec::new() } else { self.entries().upstreams() }
     }
 
     /// Logs a hold, and starts the entries when it ends.
@@ -152,17 +148,19 @@ impl Integrations {
     pub fn set_catalogue(&self, catalogue: &Arc<CatalogueDocuments>) {
         let mut sources = self.sources.lock();
         if !Arc::ptr_eq(&sources.catalogue, catalogue) {
+            let before = sources.clone();
             sources.catalogue = catalogue.clone();
             gauge!(UNMOVED_SLOTS).set(catalogue.unmoved_slots() as f64);
-            self.derive(&sources);
+            self.derive(&sources, &before, BTreeSet::new());
         }
     }
 
-    pub fn set_served_domains(&self, domains: &Arc<[String]>) {
+    pub fn set_served_domains(&self, domains: &DomainTable) {
         let mut sources = self.sources.lock();
-        if !Arc::ptr_eq(&sources.served_domains, domains) {
+        if !sources.served_domains.is_same(domains) {
+            let before = sources.clone();
             sources.served_domains = domains.clone();
-            self.derive(&sources);
+            self.derive(&sources, &before, BTreeSet::new());
         }
     }
 
@@ -204,41 +202,57 @@ impl Integrations {
         let before = self.pbx_settings();
         *self.pbx_settings.lock() = Arc::new(before.reloaded(newer));
         // A tenant's entry was checked against the networks of its tenant, and must not keep a network that the settings have withdrawn.
-        self.derive_without(&sources, |domain| !before.has_same_networks(newer, domain));
+        let entries = self.entries();
+        let outdated = entries.pbxs.stored.keys().filter(|domain| !before.has_same_networks(newer, domain));
+        self.derive(&sources, &sources, outdated.map(String::as_str).collect());
     }
 
-    fn derive(&self, sources: &Sources) {
-        self.derive_without(sources, |_| false);
-    }
-
-    /// Checks the stored PBXs of the outdated domains again, although their documents are the same.
-    fn derive_without(&self, sources: &Sources, is_outdated: impl Fn(&str) -> bool) {
-        let connectors = sources.documents(DocumentKind::Connector, document_kinds::connector_name);
-        let pbxs = sources.documents(DocumentKind::Pbx, document_kinds::pbx_domain);
+    /// Follows the changes since `before`. Checks the stored PBXs of the `outdated` domains again, although their documents are the same.
+    fn derive(&self, sources: &Sources, before: &Sources, outdated: BTreeSet<&str>) {
+        let connectors = sources.catalogue.changed_since(&before.catalogue, DocumentKind::Connector);
+        let pbxs = sources.catalogue.changed_since(&before.catalogue, DocumentKind::Pbx);
         self.change(|entries| {
-            replace_stored(&mut entries.connectors, connectors, |name, document| {
-                self.check_connector(document).inspect_err(|reason| {
-                    warn!(connector = name, reason, "A connector from the API cannot run at this manager");
-                })
-            });
-            entries.pbxs.stored.retain(|domain, _| !is_outdated(domain));
-            replace_stored(&mut entries.pbxs, pbxs, |domain, document| {
-                self.check_pbx(document).inspect_err(|reason| {
-                    warn!(domain, reason, "A PBX from the API cannot be used at this manager");
-                })
-            });
+            for key in connectors {
+                let Some(name) = document_kinds::connector_name(key) else { continue };
+                let document = sources.document(key, DocumentKind::Connector);
+                replace_stored(&mut entries.connectors.stored, name, document, |document| {
+                    self.check_connector(document).inspect_err(|reason| {
+                        warn!(
+                            connector = name,
+                            reason, "A connector from the API cannot run at this manager"
+                        );
+                    })
+                });
+            }
+            let former = entries.pbxs.clone();
+            outdated.iter().for_each(|domain| entries.pbxs.stored.remove(domain));
+            for key in pbxs.into_iter().cloned().chain(outdated.into_iter().map(document_kinds::pbx_key)) {
+                let Some(domain) = document_kinds::pbx_domain(&key) else { continue };
+                let document = sources.document(&key, DocumentKind::Pbx);
+                replace_stored(&mut entries.pbxs.stored, domain, document, |document| {
+                    self.check_pbx(document).inspect_err(|reason| {
+                        warn!(domain, reason, "A PBX from the API cannot be used at this manager");
+                    })
+                });
+            }
             self.start_pbxs_of_settings(entries);
-            entries.assign_domains(&sources.served_domains);
-            self.known.send_replace(entries.known_pbxs());
+
+            let served = &sources.served_domains;
+            let mut domains = entries.claimed_domains(&former, served);
+            domains.extend(served.changed_since(&before.served_domains).into_iter().map(str::to_owned));
+            entries.assign_domains(&domains, served);
+            self.known.send_modify(|known| entries.update_known(known, domains));
         });
     }
 
     fn start_pbxs_of_settings(&self, entries: &mut IntegrationEntries) {
         let settings = self.pbx_settings();
-        entries.pbxs.in_settings.retain(|domain, entry| {
+        for (domain, entry) in entries.pbxs.in_settings.clone().iter() {
             let running = entry.runnable.as_ref().ok().zip(settings.in_file().get(domain));
-            running.is_some_and(|(located, pbx)| Arc::ptr_eq(&located.checked, pbx))
-        });
+            if !running.is_some_and(|(located, pbx)| Arc::ptr_eq(&located.checked, pbx)) {
+                entries.pbxs.in_settings.remove(domain);
+            }
+        }
         for (domain, pbx) in settings.in_file() {
             let stored = entries.pbxs.stored.get(domain).and_then(|entry| entry.runnable.as_ref().ok());
             if stored.is_some_and(|stored| pbx.is_completed_by(&stored.checked)) {
@@ -267,7 +281,7 @@ impl Integrations {
     fn change(&self, change: impl FnOnce(&mut IntegrationEntries)) {
         let mut entries = self.entries.lock();
         change(Arc::make_mut(&mut *entries));
-        gauge!(PBXS).set(entries.pbxs.iter().count() as f64);
+        gauge!(PBXS).set((entries.pbxs.in_settings.len() + entries.pbxs.added_count()) as f64);
         let running = if self.egress.hold().is_some() { Arc::default() } else { entries.without_suspended() };
         self.running.send_replace(running);
     }
@@ -311,49 +325,62 @@ impl IntegrationEntries {
     }
 
     /// Has all entries and not only the running ones, because a cluster on hold has the data of the office too.
-    fn known_pbxs(&self) -> KnownPbxs {
-        let relation = |domain: &String| {
-            let is_upstream = self.located(domain)?.checked.settings.upstream;
-            Some((domain.clone(), if is_upstream { PbxRelation::Upstream } else { PbxRelation::Beside }))
-        };
-        KnownPbxs {
-            has_any: self.pbxs.iter().next().is_some(),
-            by_domain: self.pbx_keys.keys().filter_map(relation).collect(),
+    fn update_known(&self, known: &mut KnownPbxs, domains: BTreeSet<String>) {
+        known.has_any = self.pbxs.iter().next().is_some();
+        for domain in domains {
+            match self.located(&domain).map(|pbx| pbx.checked.settings.upstream) {
+                Some(true) => known.by_domain.insert(domain, PbxRelation::Upstream),
+                Some(false) => known.by_domain.insert(domain, PbxRelation::Beside),
+                None => known.by_domain.remove(&domain),
+            };
         }
     }
 
     /// Returns the same PBX with its addresses and domains.
     pub fn located(&self, domain: &str) -> Option<&LocatedPbx> {
-        self.pbxs.get(self.pbx_keys.get(domain)?)?.runnable.as_ref().ok()
+        self.usable(self.pbx_keys.get(domain)?)
+    }
+
+    /// Returns the PBX of the entry with this key, if it can be used.
+    pub fn usable(&self, key: &str) -> Option<&LocatedPbx> {
+        self.pbxs.get(key)?.runnable.as_ref().ok()
     }
 
     pub fn usable_pbxs(&self) -> impl Iterator<Item = &LocatedPbx> {
         self.pbxs.iter().filter_map(|(_, entry)| entry.runnable.as_ref().ok())
     }
 
-    /// Returns the hosts whose users the control link of a PBX reads for `domains`.
-    pub fn hosts(&self, pbx: &CheckedPbx, domains: &BTreeSet<String>) -> PbxHosts {
-        pbx.hosts(domains, self.usable_pbxs().map(|other| (&*other.checked, &*other.domains)))
+    /// Reads all entries.
+    pub fn host_index(&self) -> HostIndex {
+        HostIndex::new(self.usable_pbxs().map(|other| (&*other.checked, &*other.domains)))
     }
 
     /// Returns the hosts for a single connection that reads the entry's own domain.
     pub fn own_hosts(&self, pbx: &CheckedPbx) -> PbxHosts {
-        let mut hosts = self.hosts(pbx, &[pbx.settings.domain.clone()].into());
+        let mut hosts = pbx.hosts(&[pbx.settings.domain.clone()].into(), &self.host_index());
         // At a switch with several domains, the users under the address of the switch belong to none of them.
         hosts.fallback.take_if(|_| pbx.has_several_domains());
         hosts
     }
 
-    /// Returns the PBXs to which dispatchers relay.
+    /// Returns the PBXs to which dispatchers relay. Those of suspended tenants are among them, because they carry emergency calls.
     pub fn upstreams(&self) -> Vec<UpstreamPbx> {
-        let upstream = |pbx: &LocatedPbx| UpstreamPbx {
-            server: pbx.checked.settings.server.as_deref().unwrap_or_default().trim().to_owned(),
-            domains: pbx.domains.iter().cloned().collect(),
-            kind: pbx.kind.map_or("", PbxKind::name).to_owned(),
-            vouches: pbx.checked.settings.vouches,
-            proxies: pbx.checked.proxies.iter().map(ToString::to_string).collect(),
-        };
-        self.usable_pbxs().filter(|pbx| pbx.checked.settings.upstream).map(upstream).collect()
+        self.usable_pbxs().filter_map(LocatedPbx::upstream).collect()
+    }
+
+    /// Returns whether [`Self::upstreams`] has the same result as for `before`.
+    pub fn has_same_upstreams(&self, before: &IntegrationEntries) -> bool {
+        self.pbxs.changed_since(&before.pbxs).all(|key| {
+            let (now, then) = (self.usable(key), before.usable(key));
+            now.and_then(LocatedPbx::upstream) == then.and_then(LocatedPbx::upstream)
+        })
+    }
+
+    /// Returns the domains whose PBX may differ from that in `before`.
+    pub fn changed_domains(&self, before: &IntegrationEntries) -> BTreeSet<String> {
+        let changed = self.pbxs.changed_since(&before.pbxs);
+        let entries = changed.flat_map(|key| self.pbxs.get(key).into_iter().chain(before.pbxs.get(key)));
+        entries.flat_map(Integration::domains).cloned().collect()
     }
 
     /// Returns the settings of the stored connectors, the hidden ones included.
@@ -369,42 +396,104 @@ impl IntegrationEntries {
         if self.suspended.is_empty() {
             return self.clone();
         }
-        let is_active = |domain: &String| !self.suspended.contains(domain);
-        let mut running =
-            IntegrationEntries { pbx_keys: self.pbx_keys.clone(), ..IntegrationEntries::default() };
-        Arc::make_mut(&mut running.pbx_keys).retain(|domain, _| is_active(domain));
-        running.connectors = self.connectors.filter_map(|entry| {
+        let mut running = IntegrationEntries::clone(self);
+        for (name, entry) in self.connectors.iter() {
             let domains = entry.runnable.as_ref().map(Connector::domains).unwrap_or_default();
-            (domains.is_empty() || domains.iter().any(is_active)).then(|| entry.clone())
-        });
-        running.pbxs = self.pbxs.filter_map(|entry| {
-            let mut entry = entry.clone();
-            let located = entry.runnable.as_mut().ok()?;
-            if !located.domains.iter().all(is_active) {
-                Arc::make_mut(&mut located.domains).retain(is_active);
+            if !domains.is_empty() && domains.iter().all(|domain| self.suspended.contains(domain)) {
+                running.connectors.remove(name);
             }
-            (!located.domains.is_empty()).then_some(entry)
-        });
+        }
+        for domain in self.suspended.iter() {
+            let Some(key) = self.pbx_keys.get(domain) else { continue };
+            running.pbx_keys.remove(domain);
+            if running.usable(key).is_some_and(|pbx| pbx.domains.len() > 1) {
+                running.set_serves(key, domain, false);
+            } else {
+                running.pbxs.remove(key);
+            }
+        }
         Arc::new(running)
     }
 
-    fn assign_domains(&mut self, served: &[String]) {
-        let entries: Vec<_> = self
-            .pbxs
-            .iter()
-            .map(|(key, entry)| (key, entry.runnable.as_ref().ok().map(|pbx| &pbx.checked.settings)))
-            .collect();
-        let keys = pbx::assign_domains(&entries, served);
-        let mut by_key = BTreeMap::<&String, BTreeSet<String>>::new();
-        for (domain, key) in &keys {
-            by_key.entry(key).or_default().insert(domain.clone());
-        }
-        for (key, domains) in by_key {
-            if let Some(Integration { runnable: Ok(located), .. }) = self.pbxs.get_mut(key) {
-                located.domains = Arc::new(domains);
+    /// Returns the domains that the entries had or claim which have changed since `former`.
+    fn claimed_domains(
+        &self,
+        former: &Layered<Integration<LocatedPbx>>,
+        served: &DomainTable,
+    ) -> BTreeSet<String> {
+        let mut domains = BTreeSet::new();
+        for key in self.pbxs.changed_since(former) {
+            domains.insert(key.to_owned());
+            let entries = self.pbxs.get(key).into_iter().chain(former.get(key));
+            for pbx in entries.filter_map(|entry| entry.runnable.as_ref().ok()) {
+                domains.extend(pbx.domains.iter().chain(pbx.checked.settings.named_domains()).cloned());
+                if pbx.checked.settings.has_all_domains() {
+                    domains.extend(served.iter().cloned());
+                }
             }
         }
-        self.pbx_keys = Arc::new(keys);
+        domains
+    }
+
+    /// Gives each of some domains to its entry; see [`pbx::assign_domains`].
+    fn assign_domains(&mut self, domains: &BTreeSet<String>, served: &DomainTable) {
+        let without_entry: Vec<_> = domains
+            .iter()
+            .filter(|domain| served.contains(domain) && self.pbxs.get(domain).is_none())
+            .cloned()
+            .collect();
+        let switches =
+            self.usable_pbxs().map(|pbx| &pbx.checked.settings).filter(|pbx| !pbx.domains.is_empty());
+        let of_switches = pbx::assign_domains(switches, &without_entry);
+        for domain in domains {
+            let key = if self.pbxs.get(domain).is_some() { Some(domain) } else { of_switches.get(domain) };
+            let former = self.pbx_keys.get(domain).filter(|former| Some(*former) != key).cloned();
+            if let Some(former) = former {
+                self.set_serves(&former, domain, false);
+                self.pbx_keys.remove(domain);
+            }
+            if let Some(key) = key {
+                self.set_serves(key, domain, true);
+                self.pbx_keys.insert(domain.clone(), key.clone());
+            }
+        }
+    }
+
+    /// Adds a domain to an entry, or removes it. A hidden entry has no domain, or it would bring a former domain along when it counts again.
+    fn set_serves(&mut self, key: &str, domain: &str, serves: bool) {
+        let is_in_settings = self.pbxs.is_in_settings(key);
+        for (entries, serves) in
+            [(&mut self.pbxs.in_settings, serves), (&mut self.pbxs.stored, serves && !is_in_settings)]
+        {
+            let has_domain = |entry: &Integration<LocatedPbx>| {
+                entry.runnable.as_ref().is_ok_and(|pbx| pbx.domains.contains(domain))
+            };
+            // A change would make all followers read the domains of the entry again.
+            if entries.get(key).is_some_and(has_domain) == serves {
+                continue;
+            }
+            if let Some(Integration { runnable: Ok(pbx), .. }) = entries.get_mut(key) {
+                let domains = Arc::make_mut(&mut pbx.domains);
+                if serves {
+                    domains.insert(domain.to_owned());
+                } else {
+                    domains.remove(domain);
+                }
+            }
+        }
+    }
+}
+
+impl LocatedPbx {
+    fn upstream(&self) -> Option<UpstreamPbx> {
+        let settings = &self.checked.settings;
+        settings.upstream.then(|| UpstreamPbx {
+            server: settings.server.as_deref().unwrap_or_default().trim().to_owned(),
+            domains: self.domains.iter().cloned().collect(),
+            kind: self.kind.map_or("", PbxKind::name).to_owned(),
+            vouches: settings.vouches,
+            proxies: self.checked.proxies.iter().map(ToString::to_string).collect(),
+        })
     }
 }
 
@@ -416,16 +505,10 @@ impl Integration<LocatedPbx> {
 }
 
 impl Sources {
-    /// Returns the documents of one kind, by name.
-    fn documents(
-        &self,
-        kind: DocumentKind,
-        name_of: fn(&PresentityKey) -> Option<&str>,
-    ) -> BTreeMap<&str, &Bytes> {
-        self.catalogue
-            .of_kind(kind)
-            .filter_map(|(key, stored)| Some((name_of(key)?, &stored.document)))
-            .collect()
+    /// Returns a document if it counts.
+    fn document(&self, key: &PresentityKey, kind: DocumentKind) -> Option<&Bytes> {
+        let stored = self.catalogue.get(key, kind).filter(|_| self.catalogue.has_moved(key, kind));
+        stored.map(|stored| &stored.document)
     }
 }
 
@@ -433,16 +516,17 @@ fn in_settings<T>(runnable: T) -> Integration<T> {
     Integration { document: Bytes::new(), runnable: Ok(runnable) }
 }
 
-/// Checks only new and changed documents. The other entries stay, so that their connections and subscriptions go on.
+/// Checks only a new or changed document. Otherwise the entry stays, so that its connections and subscriptions go on.
 fn replace_stored<T>(
-    entries: &mut Layered<Integration<T>>,
-    documents: BTreeMap<&str, &Bytes>,
-    check: impl Fn(&str, &[u8]) -> Result<T, String>,
+    entries: &mut NameMap<Integration<T>>,
+    name: &str,
+    document: Option<&Bytes>,
+    check: impl Fn(&[u8]) -> Result<T, String>,
 ) {
-    entries.stored.retain(|name, entry| documents.get(name.as_str()) == Some(&&entry.document));
-    for (name, document) in documents {
-        let checked = || Integration { document: document.clone(), runnable: check(name, document) };
-        entries.stored.entry(name.to_owned()).or_insert_with(checked);
+    let Some(document) = document else { return entries.remove(name) };
+    if entries.get(name).is_none_or(|entry| entry.document != document) {
+        entries
+            .insert(name.to_owned(), Integration { document: document.clone(), runnable: check(document) });
     }
 }
 
@@ -552,7 +636,7 @@ pub mod tests {
         let known = Integrations::new(Connectors::default(), pbxs, open_egress(), watch::Sender::default());
 
         known.set_detected_kind(&known.entries().pbx("a.test").unwrap(), PbxKind::FreeSwitch);
-        known.set_served_domains(&["a.test", "b.test"].map(String::from).into());
+        known.set_served_domains(&served(&["a.test", "b.test"]));
 
         let upstreams = known.entries().upstreams();
         assert_eq!(upstreams[0].domains, ["a.test", "b.test"]);
@@ -595,9 +679,59 @@ pub mod tests {
 
         assert_eq!(running.borrow().usable_pbxs().count(), 0);
         assert_eq!(running.borrow().connectors.iter().count(), 1);
-        assert_eq!(known.upstreams().len(), 1);
+        assert_eq!(known.entries().upstreams().len(), 1);
         known.set_suspended(&Arc::default());
         assert!(running.borrow().pbx("a.test").is_some());
+    }
+
+    #[tokio::test]
+    async fn an_entry_takes_its_domain_from_the_switch_and_gives_it_back() {
+        let known = known(&[]);
+        known.set_served_domains(&served(&["a.test", "b.test", "c.test"]));
+        let domains =
+            || -> Vec<_> { known.entries().upstreams().iter().map(|pbx| pbx.domains.join(" ")).collect() };
+        store_pbx(&known, "a.test", r#", "domains": ["*"]"#);
+
+        store_pbx(&known, "b.test", "");
+        assert_eq!(domains(), ["a.test c.test", "b.test"]);
+        store_pbx(&known, "b.test", r#", "domains": ["c.test"]"#);
+        assert_eq!(domains(), ["a.test", "b.test c.test"]);
+        known.set_served_domains(&served(&["a.test", "b.test"]));
+        assert_eq!(domains(), ["a.test", "b.test"]);
+        store(&known, document_kinds::pbx_key("b.test"), DocumentKind::Pbx, b"");
+        assert_eq!(domains(), ["a.test b.test"]);
+        store_pbx(&known, "a.test", "");
+        assert_eq!(domains(), ["a.test"]);
+        assert_eq!(known.known.borrow().by_domain.keys().collect::<Vec<_>>(), ["a.test"]);
+    }
+
+    #[tokio::test]
+    async fn a_new_pbx_and_a_suspension_change_only_their_own_domains_for_the_followers() {
+        let known = known(&[]);
+        (0..200).for_each(|number| store_pbx(&known, &format!("c{number}.test"), ""));
+        let running = known.changes();
+        let first = running.borrow().clone();
+
+        store_pbx(&known, "new.test", "");
+        known.set_suspended(&Arc::new(["c7.test".to_owned()].into()));
+
+        assert_eq!(Vec::from_iter(running.borrow().changed_domains(&first)), ["c7.test", "new.test"]);
+        let before_lookup = known.entries();
+        known.change_pbx(&before_lookup.pbx("new.test").unwrap(), |pbx| pbx.resolved = Some(Arc::default()));
+        assert!(
+            known.entries().has_same_upstreams(&before_lookup) && !before_lookup.has_same_upstreams(&first)
+        );
+    }
+
+    fn store_pbx(known: &Integrations, domain: &str, more: &str) {
+        let sent = format!(r#"{{"server": "127.0.0.1", "upstream": true{more}}}"#);
+        let pbx = StoredPbx::new(domain, sent.as_bytes(), None, PbxAuthor::Operator).unwrap();
+        store(known, document_kinds::pbx_key(domain), DocumentKind::Pbx, &pbx.document());
+    }
+
+    fn served(domains: &[&str]) -> DomainTable {
+        let domains = domains.iter().map(ToString::to_string).collect();
+        DomainTable::new(catalogue::Configured { domains, ..Default::default() })
     }
 
     pub fn known(in_settings: &[&str]) -> Integrations {

@@ -52,6 +52,8 @@ pub struct PbxLink {
     driver: mpsc::Sender<DriverInput>,
     hubs: PbxHubs,
     changes: watch::Receiver<Arc<IntegrationEntries>>,
+    /// The entries that `used` follows.
+    followed: Arc<IntegrationEntries>,
     /// The term in which this manager leads.
     term: Option<u64>,
     /// The PBXs that the agent knows, by each of their domains.
@@ -106,6 +108,7 @@ impl PbxLink {
             driver,
             hubs,
             changes,
+            followed: Arc::default(),
             term: None,
             used: BTreeMap::new(),
             stream: None,
@@ -169,8 +172,11 @@ impl PbxLink {
             inputs.extend(self.used.iter().map(|(domain, used)| self.set_pbx(domain, used)));
         }
         if self.changes.has_changed().unwrap_or_default() {
-            self.follow_pbxs(&mut inputs);
-            self.follow_controls(&mut inputs);
+            let entries = self.changes.borrow_and_update().clone();
+            let domains = entries.changed_domains(&self.followed);
+            self.followed = entries;
+            self.follow_pbxs(&domains, &mut inputs);
+            self.follow_controls(domains, &mut inputs);
         }
         self.short_of_room.retain(|entry| {
             let Some(control) = self.controls.get_mut(entry) else { return false };
@@ -340,29 +346,29 @@ impl PbxLink {
     }
 
     /// Changed settings take effect when their first lookup has ended.
-    fn follow_pbxs(&mut self, inputs: &mut Vec<JobInput>) {
-        let entries = self.changes.borrow_and_update().clone();
-        for (domain, _) in self.used.extract_if(.., |domain, _| entries.located(domain).is_none()) {
-            inputs.push(JobInput::SetPbx { domain, pbx: None });
-        }
-        for pbx in entries.usable_pbxs() {
-            let Some(resolved) = &pbx.resolved else { continue };
-            for domain in pbx.domains.iter() {
-                let before = self.used.remove(domain);
-                let is_same = before.as_ref().is_some_and(|used| {
-                    Arc::ptr_eq(&used.pbx.checked, &pbx.checked)
-                        && used.resolved == *resolved
-                        && used.pbx.kind == pbx.kind
-                });
-                let (sip, wants_login, history) =
-                    before.map(|used| (used.sip, used.wants_login, used.history)).unwrap_or_default();
-                let sip = if pbx.checked.is_subscribed() { sip } else { RemoteHealth::default() };
-                let used = Used { pbx: pbx.clone(), resolved: resolved.clone(), sip, wants_login, history };
-                if !is_same {
-                    inputs.push(self.set_pbx(domain, &used));
+    fn follow_pbxs(&mut self, domains: &BTreeSet<String>, inputs: &mut Vec<JobInput>) {
+        for domain in domains {
+            let Some(pbx) = self.followed.located(domain) else {
+                if self.used.remove(domain).is_some() {
+                    inputs.push(JobInput::SetPbx { domain: domain.clone(), pbx: None });
                 }
-                self.used.insert(domain.clone(), used);
+                continue;
+            };
+            let Some(resolved) = &pbx.resolved else { continue };
+            let before = self.used.remove(domain);
+            let is_same = before.as_ref().is_some_and(|used| {
+                Arc::ptr_eq(&used.pbx.checked, &pbx.checked)
+                    && used.resolved == *resolved
+                    && used.pbx.kind == pbx.kind
+            });
+            let (sip, wants_login, history) =
+                before.map(|used| (used.sip, used.wants_login, used.history)).unwrap_or_default();
+            let sip = if pbx.checked.is_subscribed() { sip } else { RemoteHealth::default() };
+            let used = Used { pbx: pbx.clone(), resolved: resolved.clone(), sip, wants_login, history };
+            if !is_same {
+                inputs.push(self.set_pbx(domain, &used));
             }
+            self.used.insert(domain.clone(), used);
         }
     }
 
@@ -391,7 +397,7 @@ impl PbxLink {
     }
 
     /// Asks for the states of a link only when the agent knows its domains, because the agent drops the states of other domains.
-    fn follow_controls(&mut self, inputs: &mut Vec<JobInput>) {
+    fn follow_controls(&mut self, mut domains: BTreeSet<String>, inputs: &mut Vec<JobInput>) {
         if let Some(term) = self.term.filter(|_| self.stream.is_none() && !self.used.is_empty()) {
             self.stream = Some(HubStream::start(
                 self.hubs.clone(),
@@ -400,25 +406,26 @@ impl PbxLink {
                 self.driver.clone(),
                 self.run,
             ));
+            // A term begins without control links.
+            domains.extend(self.used.keys().cloned());
         }
         let Some(stream) = &self.stream else { return };
         let names_control = |domain: &String, pbx: &LocatedPbx| {
             pbx.checked.settings.domain == *domain && pbx.checked.has_control()
         };
-        let is_replaced = |entry: &String, control: &mut Followed| {
-            let pbx = self.used.get(entry).map(|used| &used.pbx);
-            !pbx.is_some_and(|pbx| {
-                names_control(entry, pbx) && pbx.checked.has_same_control(&control.pbx.checked)
-            })
-        };
-        for (entry, control) in self.controls.extract_if(.., is_replaced) {
-            inputs.extend(control.pbx.domains.iter().cloned().map(JobInput::PbxUnreported));
-            inputs.push(JobInput::RemoveConnector(connector_name(&entry)));
-            stream.send(Kind::Unwatch(entry), None);
-        }
-        for (entry, Used { pbx, .. }) in
-            self.used.iter().filter(|(domain, used)| names_control(domain, &used.pbx))
-        {
+        for entry in &domains {
+            let pbx = self.used.get(entry).map(|used| &used.pbx).filter(|pbx| names_control(entry, pbx));
+            let is_replaced = |control: &Followed| {
+                !pbx.is_some_and(|pbx| pbx.checked.has_same_control(&control.pbx.checked))
+            };
+            if self.controls.get(entry).is_some_and(is_replaced)
+                && let Some(control) = self.controls.remove(entry)
+            {
+                inputs.extend(control.pbx.domains.iter().cloned().map(JobInput::PbxUnreported));
+                inputs.push(JobInput::RemoveConnector(connector_name(entry)));
+                stream.send(Kind::Unwatch(entry.clone()), None);
+            }
+            let Some(pbx) = pbx else { continue };
             if self.controls.get(entry).is_none_or(|control| control.pbx.domains != pbx.domains) {
                 stream.send(Kind::Watch(entry.clone()), None);
             }

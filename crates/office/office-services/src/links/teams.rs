@@ -220,7 +220,8 @@ impl ReadingGroup for ReadGroup {
 
 impl ReadGroup {
     fn people(&self, tenancy: &Tenancy, slots: &SlotTable) -> Vec<GroupPerson> {
-        let domains = if self.domains.is_empty() { &tenancy.domains()[..] } else { &self.domains[..] };
+        let domains =
+            &if self.domains.is_empty() { tenancy.served().to_vec() } else { self.domains.to_vec() };
         let mut people = Vec::new();
         for found in tenancy.catalogue.find(PeopleQuery { domains, ..PeopleQuery::default() }) {
             let address = PresentityKey::restored(found.address());

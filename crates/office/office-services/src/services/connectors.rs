@@ -153,7 +153,7 @@ fn checked(
     let served = api.domains()?;
     let is_served = |domain: &&String| !served.contains(&connectors::normalized(domain));
     if let Some(foreign) = typed.domains.iter().find(is_served).filter(|_| rights.is_operator) {
-        let served = served.join(", ");
+        let served = served.to_vec().join(", ");
         let error = format!("`domains`: {foreign:?} is not served here; use {served}");
         return Err(Status::invalid_argument(error));
     }

@@ -92,7 +92,7 @@ impl Pbxs for PbxsService {
                     "shorten `always`, where watched names need no entry, or write \"*\" in `domains`",
                 ));
             }
-            let added = api.integrations.entries().pbxs.added().count();
+            let added = api.integrations.entries().pbxs.added_count();
             if before.is_empty() && added >= api.integrations.pbx_settings().limits.stored {
                 counter!(FULL, "bound" => "pbxs").increment(1);
                 let hint = "remove one, or ask the operator to raise `limits.pbxs`";
@@ -310,7 +310,7 @@ fn check_settable(api: &OfficeApi, domain: &str) -> Result<(), Status> {
     if pbx_of_flag(api, domain).is_none() {
         refuse_if_in_file(api, domain)?;
     }
-    if !api.domains()?.iter().any(|served| served == domain) {
+    if !api.domains()?.contains(domain) {
         return Err(Status::invalid_argument(format!(
             "`domain`: {domain:?} is not served here; use one of `domains`"
         )));

@@ -2,11 +2,10 @@
 //! catalogue has all progress, so the next leader continues.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catalogue::Tenancy;
+use catalogue::{DomainTable, Tenancy};
 use presence_agent::api::{Actor, CatalogueState, Write};
 use presence_agent::shard::{Capability, Level};
 use proto::v1::{AuditEntry, Tenant};
@@ -46,18 +45,17 @@ async fn count_hourly(link: &OfficeLink) {
 
 /// Records each customer of the settings, so that a list of accounts does not add it after it has left them.
 async fn record_configured(link: &OfficeLink) {
-    let mut recorded = Arc::<[String]>::default();
+    let mut recorded = DomainTable::default();
     while let Ok(api) = link.api() {
         runtime::tick(RECORD_STEP).await;
         if !api.leads_home() || !Level::new(api.topology.borrow().level).has(Capability::ReleasedDomains) {
             continue;
         }
-        // Each change of the settings or of a tenant makes a new list of domains.
         let has_news =
-            |state: &CatalogueState| state.is_supplied && !Arc::ptr_eq(state.tenancy.domains(), &recorded);
+            |state: &CatalogueState| state.is_supplied && !state.tenancy.served().is_same(&recorded);
         let Some(state) = api.catalogue().ok().filter(has_news) else { continue };
         match store_configured(link, &state.tenancy).await {
-            Ok(()) => recorded = state.tenancy.domains().clone(),
+            Ok(()) => recorded = state.tenancy.served().clone(),
             Err(status) => {
                 debug!(reason = status.message(), "The customers of the settings are recorded later");
                 sleep(AFTER_FAILURE).await;

@@ -61,8 +61,8 @@ pub(super) fn changes(
 /// Returns the stored rows of one domain or, if `domain` is empty, of all covered domains. Of two rows about one address or one person,
 /// the second follows after the answer to the first.
 fn all(editor: Editor<'_>, domain: &str) -> Vec<Row> {
-    let is_meant = |own: &&String| covers(editor.rights, own) && (domain.is_empty() || *own == domain);
-    let domains = editor.tenancy.domains().iter().filter(is_meant);
+    let covered = editor.tenancy.served().covered(editor.rights);
+    let domains = covered.iter().filter(|own| domain.is_empty() || *own == domain);
     let keepers = domains.flat_map(|domain| editor.tenancy.catalogue.with_waiting_row(domain, None));
     let mut rows: Vec<_> = keepers.filter_map(|keeper| restored(editor, keeper)).collect();
     rows.sort_by(|one, other| one.address.cmp(&other.address));

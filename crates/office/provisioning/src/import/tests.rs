@@ -203,7 +203,7 @@ fn a_chain_of_moves_waits_for_the_holder_at_its_end() {
     let tenancy = stored(&tenancy, plan(&tenancy, rows(&chain), &decision("103", RowChoice::Successor)));
 
     assert_eq!(everybody(&tenancy), ["101 Zoe user", "102 Anna user", "103 Ben user"]);
-    assert_eq!(tenancy.catalogue.questions_in(tenancy.domains()), 0);
+    assert_eq!(tenancy.catalogue.questions_in(&tenancy.served().to_vec()), 0);
 }
 
 #[test]
@@ -405,7 +405,10 @@ fn a_person_takes_a_desk_over_and_the_usage_counts_one_person() {
 
     assert_eq!(everybody(&after), ["130 Paul user"]);
     assert_eq!(person(&after, "130").id, person(&before, "paul").id);
-    assert_eq!([before, after].map(|tenancy| tenancy.catalogue.invoiced_in(tenancy.domains())), [1, 1]);
+    assert_eq!(
+        [before, after].map(|tenancy| tenancy.catalogue.invoiced_in(&tenancy.served().to_vec())),
+        [1, 1]
+    );
 }
 
 #[test]

@@ -68,7 +68,7 @@ fn tenants() -> Tenants {
 #[test]
 fn a_watcher_of_another_tenant_is_refused_without_asking_billing() {
     let mut manager = Manager::start(config(false), None);
-    manager.agent.env.tenants = tenants();
+    manager.agent.env.set_customers(&["lab.test".to_owned()], &tenants());
 
     for presentity in ["alice", "nobody"] {
         manager.request(&format!("SUBSCRIBE sip:{presentity}@lab.test"), BOB_OF_GLOBEX, "");
@@ -87,7 +87,7 @@ fn an_older_subscription_across_tenants_ends_at_its_next_refresh() {
     assert_eq!(manager.request("SUBSCRIBE sip:alice@lab.test", BOB_OF_GLOBEX, ""), 200);
     let refresh = format!("To: {}\r\n{BOB_OF_GLOBEX}", manager.header("To"));
 
-    manager.agent.env.tenants = tenants();
+    manager.agent.env.set_customers(&["lab.test".to_owned()], &tenants());
     assert_eq!(manager.request("SUBSCRIBE sip:alice@lab.test", &refresh, ""), 403);
 
     assert!(manager.sent.contains("Subscription-State: terminated;reason=rejected"), "{}", manager.sent);

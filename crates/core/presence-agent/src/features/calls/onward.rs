@@ -35,7 +35,7 @@ impl CallRequest {
         let is_mutual = cx.gate.may_reach(called, catalogue::domain_of(account))
             && (own.is_empty()
                 || other.is_empty()
-                || cx.env.tenants.may_watch_named(own, other) && cx.env.tenants.may_watch_named(other, own));
+                || cx.env.tenancy.may_watch_named(own, other) && cx.env.tenancy.may_watch_named(other, own));
         match cx.gate.admit(account, called, package::presence(), billing).filter(|_| is_mutual) {
             None | Some(WatcherStatus::Rejected) => denied(403),
             _ if billing.unknown_presentity => Err(Refusal::UnknownPresentity),

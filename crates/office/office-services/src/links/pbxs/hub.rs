@@ -12,7 +12,7 @@ use control_link::{CallKind, CallRefusal, PbxHosts};
 use futures_util::future::{BoxFuture, FutureExt};
 use futures_util::stream::{BoxStream, FuturesUnordered, StreamExt};
 use metrics::counter;
-use pbx::{CallOrder, ControlEvent, ControlTask, LoginBudget, LoginTurn, PbxAuthor};
+use pbx::{CallOrder, CheckedPbx, ControlEvent, ControlTask, HostIndex, LoginBudget, LoginTurn, PbxAuthor};
 use placement::GroupId;
 use proto::v1;
 use proto::v1::pbx_login_report::Step;
@@ -148,6 +148,8 @@ impl HubTask {
     async fn run(mut self, mut requests: mpsc::Receiver<HubRequest>, mut events: mpsc::Receiver<LinkEvent>) {
         let mut changes = self.integrations.changes();
         changes.mark_changed();
+        // The running entries, and all entries.
+        let mut followed = <[Arc<IntegrationEntries>; 2]>::default();
         let mut ticks = tokio::time::interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -156,8 +158,7 @@ impl HubTask {
                 biased;
                 Ok(()) = changes.changed() => {
                     let entries = changes.borrow_and_update().clone();
-                    self.follow_links(&entries);
-                    self.follow_accounts(&entries);
+                    self.follow(&mut followed, entries);
                 }
                 request = requests.recv() => match request {
                     Some(request) => self.handle_request(request),
@@ -181,13 +182,35 @@ impl HubTask {
         }
     }
 
-    fn follow_links(&mut self, entries: &IntegrationEntries) {
-        let mut before = std::mem::take(&mut self.links);
+    /// Reads all entries only after a change that may concern a control link or an account.
+    fn follow(&mut self, followed: &mut [Arc<IntegrationEntries>; 2], running: Arc<IntegrationEntries>) {
         // With the suspended entries, whose hosts would otherwise pass to another tenant.
         let all = self.integrations.entries();
+        let [former_running, former_all] = std::mem::replace(followed, [running.clone(), all.clone()]);
+        let keys =
+            running.pbxs.changed_since(&former_running.pbxs).chain(all.pbxs.changed_since(&former_all.pbxs));
+        let keys: BTreeSet<_> = keys.collect();
+        let has_changed = |is_meant: fn(&CheckedPbx) -> bool| {
+            let mut pbxs =
+                keys.iter().flat_map(|key| [&running, &former_running].map(|entries| entries.usable(key)));
+            pbxs.any(|pbx| pbx.is_some_and(|pbx| is_meant(&pbx.checked)))
+        };
+        // Any entry may claim a host that the link of another entry reads.
+        if has_changed(CheckedPbx::has_control) || !keys.is_empty() && !self.links.is_empty() {
+            self.follow_links(&running, &all.host_index());
+        }
+        if has_changed(|pbx| pbx.account.is_some()) {
+            self.follow_accounts(&running);
+        }
+    }
+
+    fn follow_links(&mut self, entries: &IntegrationEntries, index: &HostIndex) {
+        let mut before = std::mem::take(&mut self.links);
         for (entry, integration) in entries.pbxs.iter() {
-            let Ok(pbx) = &integration.runnable else { continue };
-            let hosts = all.hosts(&pbx.checked, &pbx.domains);
+            let Some(pbx) = integration.runnable.as_ref().ok().filter(|pbx| pbx.checked.has_control()) else {
+                continue;
+            };
+            let hosts = pbx.checked.hosts(&pbx.domains, index);
             let kept = before.remove(entry).filter(|link| link.task.serves(&pbx.checked));
             let Some(mut link) = kept.or_else(|| self.start_link(entry, pbx, &hosts)) else { continue };
             if link.hosts != hosts {

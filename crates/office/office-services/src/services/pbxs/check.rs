@@ -74,7 +74,7 @@ impl PbxChecker {
         let answers = PbxAnswers { servers, options, register, subscribe, ..of_control };
 
         let kind = answers.kind(&pbx);
-        let findings = answers.findings(&pbx, &api.domains()?);
+        let findings = answers.findings(&pbx, &api.domains()?.among(&pbx.settings.domains));
         let lines = kind.map(|kind| lines_to_paste(&pbx, kind, &findings)).unwrap_or_default();
         let lines = answers.lines_for_endpoints().into_iter().chain(lines);
         let findings = findings

@@ -38,11 +38,14 @@ pub async fn find(link: &OfficeLink, request: v1::FindPeopleRequest) -> Result<v
         )),
         _ => None,
     };
-    let is_open = |domain: &&String| match &own {
-        Some((_, tenant)) if rights.domains.is_empty() => tenancy.tenant_of(domain) == *tenant,
-        _ => catalogue::covers(&rights, domain),
+    let domains = match &own {
+        Some((_, tenant)) if rights.domains.is_empty() => {
+            let mut domains = tenancy.served().among(&tenancy.domains_of(tenant.unwrap_or_default()));
+            domains.retain(|domain| tenancy.tenant_of(domain) == *tenant);
+            domains
+        }
+        _ => tenancy.served().covered(&rights),
     };
-    let domains: Vec<_> = tenancy.domains().iter().filter(is_open).cloned().collect();
     let query = PeopleQuery {
         domains: &domains,
         addresses: &request.addresses,
