@@ -52,6 +52,8 @@ pub struct LocalAddresses {
     after_token: String,
     listeners: Vec<PublicListener>,
     domains: Vec<String>,
+    /// The same in lower case. The settings may have thousands of domains, and each request asks for some.
+    configured_domains: BTreeSet<String>,
     /// The domains of the tenants in the directory of people, in lower case. Only the clone in the proxy has these domains.
     added_domains: BTreeSet<String>,
     /// The addresses of the upstreams with one served domain, each with that domain. Only the clone in the proxy has these addresses.
@@ -118,6 +120,7 @@ impl LocalAddresses {
             after_token: format!("@{inner};transport=tcp;lr>"),
             listeners,
             domains: domains.to_vec(),
+            configured_domains: domains.iter().map(|domain| domain.to_ascii_lowercase()).collect(),
             added_domains: BTreeSet::new(),
             pbx_addresses: BTreeMap::new(),
             public_name: None,
@@ -158,18 +161,28 @@ impl LocalAddresses {
     }
 
     pub fn serves(&self, domain: &str) -> bool {
-        self.is_configured(domain)
-            || !self.added_domains.is_empty() && self.added_domains.contains(&domain.to_ascii_lowercase())
+        let domain = lower_case(domain);
+        self.configured_domains.contains(&*domain) || self.added_domains.contains(&*domain)
     }
 
     /// Returns whether the settings name a domain.
     pub(crate) fn is_configured(&self, domain: &str) -> bool {
-        self.domains.iter().any(|served| served.eq_ignore_ascii_case(domain))
+        self.configured_domains.contains(&*lower_case(domain))
     }
 
     /// Iterates over the served domains. The domains of the settings come first.
     pub(crate) fn domains(&self) -> impl Iterator<Item = &str> {
         self.domains.iter().chain(&self.added_domains).map(String::as_str)
+    }
+
+    pub(crate) fn configured_domains(&self) -> &[String] {
+        &self.domains
+    }
+
+    pub(crate) fn domain_count(&self) -> usize {
+        let only_configured =
+            self.configured_domains.iter().filter(|domain| !self.added_domains.contains(*domain));
+        only_configured.count() + self.added_domains.len()
     }
 
     /// Returns the domain for which a host stands: the only domain of the PBX with this address, or else the host itself.
@@ -197,16 +210,33 @@ impl LocalAddresses {
         !self.pbx_addresses.is_empty()
     }
 
-    pub(crate) fn set_pbx_addresses(&mut self, addresses: BTreeMap<IpAddr, String>) {
-        self.pbx_addresses = addresses;
+    /// Sets the only domain of the PBX with an address, or that there is no such domain.
+    pub(crate) fn set_pbx_address(&mut self, address: IpAddr, domain: Option<String>) {
+        match domain {
+            Some(domain) => self.pbx_addresses.insert(address, domain),
+            None => self.pbx_addresses.remove(&address),
+        };
     }
 
     pub(crate) fn set_configured_domains(&mut self, domains: &[String]) {
         self.domains = domains.to_vec();
+        self.configured_domains = domains.iter().map(|domain| domain.to_ascii_lowercase()).collect();
     }
 
-    pub(crate) fn set_added_domains(&mut self, domains: &[String]) {
-        self.added_domains = domains.iter().cloned().collect();
+    /// Returns the domains that may have come or gone. They are few if `domains` is sorted, as the managers send it.
+    pub(crate) fn set_added_domains(&mut self, domains: &[String]) -> Vec<String> {
+        let same_first = self.added_domains.iter().zip(domains).take_while(|(old, new)| old == new).count();
+        let mut former = self.added_domains.iter().skip(same_first).collect::<Vec<_>>();
+        let mut newer = &domains[same_first..];
+        while let Some((_, rest)) = newer.split_last().filter(|(last, _)| former.last() == Some(last)) {
+            former.pop();
+            newer = rest;
+        }
+        let mut changed: Vec<_> = former.into_iter().cloned().collect();
+        changed.iter().for_each(|domain| _ = self.added_domains.remove(domain));
+        self.added_domains.extend(newer.iter().cloned());
+        changed.extend_from_slice(newer);
+        changed
     }
 
     /// Returns the first result for a served domain. The domains of the settings come first.
@@ -469,6 +499,14 @@ pub fn literal(host: &str) -> Option<IpAddr> {
     match host.strip_prefix('[') {
         Some(rest) => rest.strip_suffix(']')?.parse().ok().map(IpAddr::V6),
         None => host.parse().ok().map(IpAddr::V4),
+    }
+}
+
+fn lower_case(domain: &str) -> Cow<'_, str> {
+    if domain.bytes().any(|byte| byte.is_ascii_uppercase()) {
+        domain.to_ascii_lowercase().into()
+    } else {
+        domain.into()
     }
 }
 

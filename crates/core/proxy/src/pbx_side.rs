@@ -203,7 +203,7 @@ impl PbxSide {
     }
 
     pub fn poll_timeout(&self) -> Option<Instant> {
-        let relayed = self.upstreams.iter().filter_map(|upstream| upstream.failover.poll_timeout()).min();
+        let relayed = self.upstreams.poll_timeout();
         let observed = self.observer.as_ref().and_then(Observer::poll_timeout);
         let incoming = self.incoming.as_ref().and_then(Incoming::poll_timeout);
         [relayed, observed, incoming, self.locator.poll_timeout()].into_iter().flatten().min()
@@ -230,9 +230,15 @@ impl PbxSide {
         &self.upstreams
     }
 
-    /// Call this after the served domains have changed.
-    pub fn index_domains(&mut self, presence: &mut PresenceSide) {
-        self.upstreams.index_domains(&presence.local);
+    /// Call this after the domains of the settings have changed.
+    pub fn index_all_domains(&mut self, presence: &mut PresenceSide) {
+        self.upstreams.index_all_domains(&presence.local);
+        self.update_pbx_addresses(presence);
+    }
+
+    /// Call this with the added domains that have come or gone.
+    pub fn index_domains(&mut self, domains: &[String], presence: &mut PresenceSide) {
+        self.upstreams.index_domains(domains, &presence.local);
         self.update_pbx_addresses(presence);
     }
 
@@ -331,8 +337,10 @@ impl PbxSide {
     }
 
     /// Call this after the domains or the servers of an upstream have changed; see `pbx_addresses`.
-    fn update_pbx_addresses(&self, presence: &mut PresenceSide) {
-        Arc::make_mut(&mut presence.local).set_pbx_addresses(self.upstreams.domains_of_addresses());
+    fn update_pbx_addresses(&mut self, presence: &mut PresenceSide) {
+        for (address, domain) in self.upstreams.take_domains_of_addresses() {
+            Arc::make_mut(&mut presence.local).set_pbx_address(address, domain);
+        }
     }
 
     /// Begins to observe calls when the first upstream appears.

@@ -3,8 +3,9 @@
 //!
 //! [`routing_policy`] decides which requests these are, [`relay`] and [`contact`] edit them, [`failover`] retries them at other servers.
 //! [`locate`] finds the servers in the DNS, [`servers`] ranks them, and [`health`] detects that none of them answers. Domains may have
-//! upstreams of their own; [`set`] chooses among them.
+//! upstreams of their own; [`set`] chooses among them, and `schedule` says which of them a time-out concerns.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,6 +34,7 @@ pub mod locate;
 pub(crate) mod passwords;
 pub mod relay;
 pub mod routing_policy;
+mod schedule;
 pub mod servers;
 pub mod set;
 pub mod shares;
@@ -47,7 +49,9 @@ pub struct Upstream {
     /// Empty for the default upstream.
     domains: Vec<String>,
     /// The served domains whose phones use this upstream.
-    served: Vec<String>,
+    served: BTreeSet<String>,
+    /// The number of added entries that name this server.
+    entries: usize,
     standing: Standing,
     /// Names the upstream in routes.
     server_id: String,
@@ -96,7 +100,8 @@ impl Upstream {
             overdue: OverdueSearch::default(),
             has_tls: false,
             domains: Vec::new(),
-            served: Vec::new(),
+            served: BTreeSet::new(),
+            entries: 0,
             standing: Standing::Added,
             server_id,
             servers: ServerList::default(),
@@ -108,6 +113,11 @@ impl Upstream {
             unconfirmed: None,
             is_bypassed: false,
         }
+    }
+
+    /// Returns the served domains whose phones use this upstream, in the order of the alphabet.
+    pub(crate) fn served(&self) -> impl Iterator<Item = &str> {
+        self.served.iter().map(String::as_str)
     }
 
     pub(crate) fn is_added(&self) -> bool {

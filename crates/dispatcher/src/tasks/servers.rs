@@ -154,14 +154,15 @@ impl Servers {
         let (mut upstreams, configs): (Vec<_>, Vec<_>) =
             listed.pbxs.iter().filter_map(|pbx| read(pbx, tls)).unzip();
         keep_kinds(&mut self.kinds, &mut upstreams);
+        self.remove_unlisted(&upstreams);
 
         let mut proxy = receiver.proxy.lock();
         proxy.set_added_domains(&listed.domains);
         let positions = proxy.set_added_upstreams(&upstreams, receiver.now());
         proxy.set_awaits_upstreams(false);
 
-        self.remove_unlisted(&upstreams);
-        for ((upstream, config), position) in upstreams.into_iter().zip(configs).zip(positions) {
+        // By reference, so that the entries of all PBXs are freed after the lock is released.
+        for ((upstream, config), position) in upstreams.iter().zip(&configs).zip(positions) {
             let AddedUpstream { server, domains, .. } = upstream;
             let Some(position) = position else {
                 warn!(
@@ -174,13 +175,13 @@ impl Servers {
                 continue;
             }
             info!(upstream = server, "A PBX is added as an upstream");
-            let origin = UpstreamOrigin::Pbx(domains.into_iter().next().unwrap_or_default());
-            let link = Arc::new(UpstreamLink::new(config, origin));
+            let origin = UpstreamOrigin::Pbx(domains.first().cloned().unwrap_or_default());
+            let link = Arc::new(UpstreamLink::new(config.clone(), origin));
             proxy.set_servers_of(position, link.config.known());
             receiver.upstreams.set(position, link.clone());
             let search =
                 self.start(follow_upstream(position, link.clone(), self.dns.clone(), receiver.clone()));
-            self.added.insert(position, Added { server, link, search });
+            self.added.insert(position, Added { server: server.clone(), link, search });
         }
     }
 

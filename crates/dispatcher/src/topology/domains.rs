@@ -73,6 +73,8 @@ pub async fn follow(
             let Opened { address, first, mut changes } = opened;
             let mut take = |added| {
                 let merged = lists.merge(id, &address, added);
+                // The version rises with each log-in, so every turn would make the proxy read the same list again.
+                let merged = merged.map(|merged| AddedDomains { version: 0, ..merged });
                 if merged.is_some() && *listed.borrow() != merged {
                     listed.send_replace(merged);
                 }
@@ -103,6 +105,10 @@ impl Lists {
         }
         self.by_manager.remove(manager);
         let own = added.pbxs.clone();
+        if self.by_manager.is_empty() {
+            self.by_manager.insert(manager.to_owned(), own);
+            return Some(added);
+        }
         let mut domains: BTreeSet<_> = own.iter().flat_map(|pbx| &pbx.domains).collect();
         for pbx in self.by_manager.values().flatten() {
             if !pbx.domains.iter().any(|domain| domains.contains(domain)) {

@@ -42,11 +42,17 @@ impl PbxSide {
         }
         let contact = request.request_uri().to_owned();
         if let Some(token) = ShortToken::of(&contact) {
-            let served = local.find_in_domains(|domain| token.user_in(domain));
+            // The hash has one user, so the order only saves time: a search of all domains hashes each of them.
+            let of_sender = || {
+                let mut domains =
+                    self.upstreams.at(from.remote).into_iter().flat_map(|at| self.upstreams[at].served());
+                domains.find_map(|domain| token.user_in(domain))
+            };
+            let served = || local.find_in_domains(|domain| token.user_in(domain));
             let registered =
                 || self.registrations.users_of(&contact).find_map(|user| token.user_in(user.domain()));
             let at_pbx_address = || token.user_in(&from.remote.ip().to_canonical().to_string());
-            let user = served.or_else(registered).or_else(at_pbx_address);
+            let user = registered().or_else(of_sender).or_else(served).or_else(at_pbx_address);
             return Some(Wanted { contact, user, known_by: KnownBy::ShortToken(token) });
         }
         let may_be_for_phone =
@@ -88,10 +94,14 @@ impl PbxSide {
 
     /// Returns the first served domain of the upstream at this flow, apart from `except`.
     fn domain_of(&self, from: &Flow, except: Option<&str>, local: &LocalAddresses) -> Option<String> {
-        local.find_in_domains(|domain| {
-            let is_excepted = except.is_some_and(|except| except.eq_ignore_ascii_case(domain));
-            (!is_excepted && self.speaks_for(from, domain, local)).then(|| domain.to_owned())
-        })
+        let is_wanted = |domain: &&str| except.is_none_or(|except| !except.eq_ignore_ascii_case(domain));
+        let senders = self.upstreams.at(from.remote);
+        if senders.is_empty() {
+            return local.domains().find(is_wanted).map(str::to_owned);
+        }
+        let mut configured = local.configured_domains().iter().map(String::as_str).filter(is_wanted);
+        let added = || senders.iter().filter_map(|at| self.upstreams[*at].served().find(is_wanted)).min();
+        configured.find(|domain| self.speaks_for(from, domain, local)).or_else(added).map(str::to_owned)
     }
 
     /// Finds the phone of a Contact, and sends the request to it.

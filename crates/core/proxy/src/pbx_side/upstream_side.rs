@@ -39,7 +39,7 @@ impl PbxSide {
         cx: &mut Context,
     ) {
         let now = cx.now;
-        for at in 0..self.upstreams.len() {
+        for at in self.upstreams.concerned_by(target.address) {
             let upstream = &mut self.upstreams[at];
             match unsent {
                 Some(_) if upstream.is(target.address) => upstream.failover.failed(target, now),
@@ -219,7 +219,10 @@ impl PbxSide {
         }
         let wait = cx.presence.settings.timings.retry_after;
         let (queue, refusal) = match admitted {
-            Ok(()) => return self.perform_failover(at, cx),
+            Ok(()) => {
+                self.upstreams.note_transaction(key, at);
+                return self.perform_failover(at, cx);
+            }
             Err(NoRoom::Total) => {
                 upstream.failures.record(now);
                 (Queue::Relayed, ProxyRefusal::UpstreamFull(wait))
@@ -253,9 +256,7 @@ impl PbxSide {
 
     pub(super) fn relayed_response(&mut self, response: &Message, from: &Flow, cx: &mut Context) {
         let probe = response.branch().filter(|branch| branch.starts_with(PROBE));
-        if let Some(upstream) =
-            probe.and_then(|probe| self.upstreams.iter().position(|upstream| upstream.is_of_probe(probe)))
-        {
+        if let Some(upstream) = probe.and_then(|probe| self.upstreams.of_probe(probe)) {
             return self.probe_answered(upstream, response, from, cx);
         }
         let Some(branch) = self.relay.branch_of(response, &cx.presence.local) else {
@@ -294,7 +295,7 @@ impl PbxSide {
         let upstream = senders
             .iter()
             .copied()
-            .chain(0..self.upstreams.len())
+            .chain(self.upstreams.of_transaction(key))
             .find(is_asked)
             .or(senders.first().copied())?;
         // Managers record the registration for the user in To.
@@ -416,15 +417,16 @@ impl PbxSide {
 
     pub(super) fn upstream_timeout(&mut self, cx: &mut Context) {
         let now = cx.now;
-        self.upstreams.expire(now);
         self.recipient_timeout(cx);
-        for upstream in 0..self.upstreams.len() {
+        for upstream in self.upstreams.take_due(now) {
+            self.upstreams.expire(upstream, now);
             self.upstreams[upstream].failover.handle_timeout(now);
             self.perform_failover(upstream, cx);
             if self.upstreams[upstream].is_removed() {
                 continue;
             }
             self.watch_upstream(upstream, cx);
+            self.upstreams.schedule(upstream);
             if let Some(registrations) = self.upstreams[upstream].take_bypassing(now) {
                 cx.network.note(ProxyEvent::CallsBypass { upstream, registrations });
             }
@@ -494,6 +496,7 @@ impl PbxSide {
                 FailoverOutput::GaveUp => cx.network.note(ProxyEvent::TimedOut),
             }
         }
+        self.upstreams.schedule(at);
         for relayed in refused {
             let key = branch::key(&relayed.request, &relayed.from);
             if self.hands_back_message(key, 503, cx) {

@@ -167,13 +167,13 @@ impl Proxy {
     /// Replaces the domains of the settings.
     pub fn set_configured_domains(&mut self, domains: &[String]) {
         Arc::make_mut(&mut self.presence.local).set_configured_domains(domains);
-        self.pbxs.index_domains(&mut self.presence);
+        self.pbxs.index_all_domains(&mut self.presence);
     }
 
     /// Replaces the domains that are served besides those of the settings. `domains` are in lower case.
     pub fn set_added_domains(&mut self, domains: &[String]) {
-        Arc::make_mut(&mut self.presence.local).set_added_domains(domains);
-        self.pbxs.index_domains(&mut self.presence);
+        let changed = Arc::make_mut(&mut self.presence.local).set_added_domains(domains);
+        self.pbxs.index_domains(&changed, &mut self.presence);
     }
 
     /// Replaces the upstreams besides those of the settings. Returns the position of each for [`Proxy::set_servers_of`]; `None` if there

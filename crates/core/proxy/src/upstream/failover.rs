@@ -36,6 +36,8 @@ pub struct Failover<R> {
     shares: Shares,
     failed_until: BTreeMap<ServerAddress, Instant>,
     outputs: VecDeque<FailoverOutput<R>>,
+    /// The requests that were removed since the last [`Self::take_ended`].
+    ended: Vec<Key>,
 }
 
 /// What the caller must do.
@@ -123,6 +125,7 @@ impl<R: Clone> Failover<R> {
             shares: Shares::new(limits.relayed, limits.relayed_bytes, limits.relayed_per_source),
             failed_until: BTreeMap::new(),
             outputs: VecDeque::new(),
+            ended: Vec::new(),
         }
     }
 
@@ -298,6 +301,11 @@ impl<R: Clone> Failover<R> {
         self.outputs.pop_front()
     }
 
+    /// Returns the requests that have lost their next hop since the last call.
+    pub fn take_ended(&mut self) -> impl Iterator<Item = Key> {
+        self.ended.drain(..)
+    }
+
     /// Returns the number of requests without a response.
     pub fn unanswered(&self) -> usize {
         self.timers.len()
@@ -412,6 +420,7 @@ impl<R: Clone> Failover<R> {
 
     fn remove(&mut self, key: Key) -> Option<State<R>> {
         let entry = self.entries.remove(&key)?;
+        self.ended.push(key);
         self.timers.remove(&(entry.due, key));
         if let State::Tried { cost, .. } | State::Taken { kept: Some((_, cost)), .. } = &entry.state {
             self.shares.give_back(*cost);

@@ -89,6 +89,11 @@ impl UpstreamHealth {
         self.requests
     }
 
+    /// Returns whether a request or a probe was sent since the last received message.
+    pub fn is_asked(&self) -> bool {
+        self.asked_at.is_some()
+    }
+
     /// Records a new request to the upstream.
     pub fn asked(&mut self, now: Instant) {
         self.asked_at.get_or_insert(now);
