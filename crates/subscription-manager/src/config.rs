@@ -134,7 +134,7 @@ impl Default for LinkLimits {
             passed_requests: 65_536,
             connectors: 16,
             people: 1_000_000,
-            tenants: 10_000,
+            tenants: 30_000,
             tokens: 1_000,
             boards: 10_000,
             group_subscriptions: 1_000_000,

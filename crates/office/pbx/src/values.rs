@@ -25,7 +25,7 @@ pub struct PbxLimits {
 impl Default for PbxLimits {
     fn default() -> PbxLimits {
         PbxLimits {
-            stored: 1_000,
+            stored: 30_000,
             subscriptions: 5_000,
             requests_per_second: 50,
             ami_message: 16_384,

@@ -87,7 +87,7 @@ limits! {
     start_line: Size => dispatcher.message.start_line, default(r#""8KiB""#), floor(128), not_zero();
     /// Phones' connections to one dispatcher: a new one is closed.
     /// Metric: vedette_dispatcher_connections_closed_total{reason="too_many"}.
-    connections: usize => dispatcher.connections, default("100000"), not_zero(), reloadable();
+    connections: usize => dispatcher.connections, default("200000"), not_zero(), reloadable();
     /// Connections of one address to one dispatcher: a new one is closed. Raise it where many phones share a NAT.
     /// Metric: vedette_dispatcher_connections_closed_total{reason="too_many"}.
     connections_per_source: usize => dispatcher.connections_per_source, default("10000"), not_zero(), reloadable();
@@ -114,7 +114,7 @@ limits! {
     window: usize => proxy.window, default("262144"), floor(10), not_zero(), reloadable();
     /// Phones on UDP with a keep-alive at one dispatcher: other phones get no keep-alives.
     /// Metric: vedette_dispatcher_queue_full_total{queue="kept_flows"}.
-    kept_flows: usize => proxy.kept_flows, default("100000");
+    kept_flows: usize => proxy.kept_flows, default("500000");
     /// Calls to and from the upstream at one dispatcher, counted once for each phone: further calls light no lamp, and ring whatever the
     /// user's rules say.
     /// Metric: vedette_dispatcher_queue_full_total{queue="observed"}.
@@ -130,7 +130,7 @@ limits! {
     people: usize => links.people, default("1000000"), reloadable();
     /// Tenants in the directory: 409.
     /// Metric: vedette_manager_full_total{bound="tenants"}.
-    tenants: usize => links.tenants, default("10000"), reloadable();
+    tenants: usize => links.tenants, default("30000"), reloadable();
     /// Tokens that the administrators of one tenant make: 409.
     /// Metric: vedette_manager_full_total{bound="tokens"}.
     tokens: usize => links.tokens, default("1000"), reloadable();
@@ -147,7 +147,7 @@ limits! {
     import_asking_ms: Milliseconds => links.import_asking, default("10000"), floor(100), not_zero(), reloadable();
     /// PBXs from the API: 409.
     /// Metric: vedette_manager_full_total{bound="pbxs"}.
-    pbxs: usize => pbx.stored, default("1000");
+    pbxs: usize => pbx.stored, default("30000");
     /// Subscriptions at one PBX per group; also the extensions, mailboxes and written lamps of one domain on its control link: further
     /// names have no state.
     /// Metric: vedette_manager_full_total{bound="pbx_subscriptions"}.
@@ -169,7 +169,7 @@ limits! {
     datagram: Size => proxy.datagram, default("1300"), not_zero(), reloadable();
     /// Requests that the upstream has not answered, at one dispatcher: 503.
     /// Metric: vedette_dispatcher_queue_full_total{queue="relayed"}.
-    relayed: usize => proxy.relayed, default("16384");
+    relayed: usize => proxy.relayed, default("32768");
     /// Unanswered requests to the upstream of one address, and the same share of their bytes: 480; trusted_peers are exempt.
     /// Metric: vedette_dispatcher_queue_full_total{queue="relayed_of_source"}.
     relayed_per_source: usize => proxy.relayed_per_source, default("4096"), reloadable();
