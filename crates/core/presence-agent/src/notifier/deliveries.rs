@@ -16,6 +16,7 @@ use sip::Instant;
 
 use crate::notifier::flows::{ClosedFlows, FlowId, RETRIES, Repeats, Windows};
 use crate::notifier::send_queue::SendQueue;
+use crate::notifier::takeover_queue::TakeoverQueue;
 use crate::shard::{Subscription, SubscriptionId};
 use crate::values::next_hop::NextHop;
 
@@ -27,6 +28,8 @@ pub(crate) struct Deliveries {
     owned: BTreeMap<SubscriptionId, Delivery>,
     /// Subscriptions ready to send.
     queue: SendQueue,
+    /// Subscriptions that send only while `queue` and `windows` have none.
+    takeover: TakeoverQueue,
     windows: Windows,
     is_turn_of_windows: bool,
     pub(super) closed: ClosedFlows,
@@ -64,6 +67,8 @@ struct Delivery {
     turn: Turn,
     /// The watcher may lack something that no position shows.
     is_stale: bool,
+    /// The first NOTIFY of this owner is still to be sent, and probably has no news; see [`Deliveries::postpone`].
+    is_postponed: bool,
 }
 
 /// Where a subscription waits to send. Entries are not removed from the queues, so an entry is skipped if its subscription has `None`.
@@ -145,6 +150,7 @@ impl Deliveries {
     /// Adds an owned subscription whose watcher has everything up to `delivered`. Returns the branch of a NOTIFY in
     /// flight with a CSeq of an older epoch, whose response is meaningless now.
     pub fn own(&mut self, id: SubscriptionId, epoch: u32, delivered: Position) -> Option<Arc<str>> {
+        self.promote(id);
         let fresh = Delivery { delivered, epoch, ..Delivery::default() };
         let delivery = self.owned.entry(id).or_insert(fresh);
         // Leave the window. The answer to a request needs no room there, and a new epoch may have another flow.
@@ -168,6 +174,27 @@ impl Deliveries {
             self.closed.remove(flow, id);
         }
         self.end_flight(id, false).map(|sent| sent.branch)
+    }
+
+    /// Lets the first NOTIFY of a list wait in the [`TakeoverQueue`]. Call it before the list is woken.
+    pub fn postpone(&mut self, id: SubscriptionId) {
+        if let Some(delivery) = self.owned.get_mut(&id) {
+            delivery.is_postponed = true;
+        }
+    }
+
+    /// Undoes [`Self::postpone`], because the watcher waits for the NOTIFY.
+    pub fn promote(&mut self, id: SubscriptionId) {
+        let Some(delivery) = self.owned.get_mut(&id).filter(|delivery| delivery.is_postponed) else { return };
+        delivery.is_postponed = false;
+        self.moved = true;
+        if self.takeover.remove(id) {
+            self.wake(id, Position::default());
+        }
+    }
+
+    pub fn is_postponed(&self, id: SubscriptionId) -> bool {
+        self.owned.get(&id).is_some_and(|delivery| delivery.is_postponed)
     }
 
     /// Returns whether the versions of the documents go on by one in this epoch, because this node has sent all earlier ones.
@@ -214,6 +241,7 @@ impl Deliveries {
         }
         self.dirty.remove(&id);
         self.skipped.remove(&id);
+        self.takeover.remove(id);
         sent.map(|sent| sent.branch)
     }
 
@@ -268,7 +296,12 @@ impl Deliveries {
             failures.retry_at = None;
             self.retries.remove(&(at, id));
         }
-        if delivery.in_flight.is_none() && delivery.turn == Turn::None {
+        if delivery.in_flight.is_some() || delivery.turn != Turn::None {
+            return;
+        }
+        if delivery.is_postponed {
+            self.takeover.push(id);
+        } else {
             delivery.turn = Turn::InQueue;
             self.queue.push(id);
         }
@@ -276,6 +309,7 @@ impl Deliveries {
 
     /// Sends the state again, although it has not changed since the last NOTIFY.
     pub fn repeat(&mut self, id: SubscriptionId, due: Position) {
+        self.promote(id);
         if let Some(delivery) = self.owned.get_mut(&id) {
             delivery.delivered = Position::default();
         }
@@ -290,21 +324,25 @@ impl Deliveries {
         }
     }
 
-    /// Returns whether subscriptions wait in the queue.
-    pub fn is_queued(&self) -> bool {
-        self.queue.has_next() || self.windows.has_ready()
+    /// Returns whether [`Self::next_in_queue`] may have a result. Wake the lists that have further NOTIFYs first, or they would leave
+    /// the [`TakeoverQueue`] after their first NOTIFY.
+    pub fn has_next(&mut self) -> bool {
+        self.takeover.close_done(|id| self.owned.get(&id).is_some_and(Delivery::is_sending));
+        self.queue.has_next() || self.windows.has_ready() || self.takeover.has_next()
     }
 
-    /// Returns the next subscription. The queue and the windows take turns, so that neither waits for the end of the other's burst.
+    /// Returns the next subscription. The queue and the windows take turns, so that neither waits for the end of the other's burst. A
+    /// postponed list comes last.
     pub fn next_in_queue(&mut self) -> Option<SubscriptionId> {
         self.is_turn_of_windows = !self.is_turn_of_windows;
         while let Some(id) = self.pop() {
             if let Some(delivery) = self.owned.get_mut(&id).filter(|delivery| delivery.turn != Turn::None) {
                 delivery.turn = Turn::None;
+                self.takeover.note_step(id);
                 return Some(id);
             }
         }
-        None
+        self.takeover.pop()
     }
 
     /// Records that the subscriptions which are still queued cannot be notified at once.
@@ -379,6 +417,7 @@ impl Deliveries {
     pub fn skip(&mut self, id: SubscriptionId, due: Position) {
         let Some(delivery) = self.owned.get_mut(&id) else { return };
         (delivery.delivered, delivery.is_stale) = (delivery.delivered.max(due), false);
+        delivery.is_postponed = false;
         delivery.clear_failures();
         self.dirty.remove(&id);
         self.moved = true;
@@ -402,6 +441,8 @@ impl Deliveries {
             return Some(NextNotify::EpochUsedUp);
         }
         delivery.sent += 1;
+        // A full state clears the lamps that it lacks, so its further NOTIFYs must not wait.
+        delivery.is_postponed = false;
         let version = delivery.version;
         (delivery.version, delivery.is_stale) = (version + u32::from(has_body), false);
         // Until the response arrives, the watcher may have either document.
@@ -460,6 +501,7 @@ impl Deliveries {
             delivery.accepted_since = 0;
             self.windows.leave(sent.flow, false);
             self.closed.add_slow(sent.flow, id, now);
+            self.takeover.note_step(id);
         }
     }
 
@@ -707,6 +749,11 @@ impl Deliveries {
         self.moved
     }
 
+    /// Causes a Delivered command after a move. An older record would make the next owner repeat the NOTIFYs of the moved subscriptions.
+    pub fn note_gained(&mut self) {
+        self.moved = true;
+    }
+
     pub fn delivered_proposed(&mut self) {
         self.moved = false;
     }
@@ -735,6 +782,7 @@ impl Deliveries {
     /// Takes the NOTIFY in flight from its subscription and from its flow.
     fn end_flight(&mut self, id: SubscriptionId, is_accepted: bool) -> Option<Box<InFlight>> {
         let sent = self.owned.get_mut(&id)?.in_flight.take()?;
+        self.takeover.note_step(id);
         if sent.is_slow {
             self.closed.remove(sent.flow, id);
         } else {
@@ -745,6 +793,11 @@ impl Deliveries {
 }
 
 impl Delivery {
+    /// Returns whether a NOTIFY is queued or in flight. A slow NOTIFY does not count, or phones that are gone would stop a takeover.
+    fn is_sending(&self) -> bool {
+        self.turn != Turn::None || self.in_flight.as_ref().is_some_and(|sent| !sent.is_slow)
+    }
+
     /// Clears the failures but keeps the scheduled retry.
     fn clear_failures(&mut self) {
         let retry_at = self.failures.take().and_then(|failures| failures.retry_at);

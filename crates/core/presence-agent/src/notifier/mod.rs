@@ -18,6 +18,9 @@ mod rules;
 mod send_queue;
 mod sending;
 mod size_signs;
+mod takeover_queue;
+#[cfg(test)]
+mod takeover_tests;
 mod watch;
 mod watchers;
 
@@ -222,8 +225,10 @@ impl Notifier {
         let dirty = self.deliveries.dirty();
         let unknown = NodeState::default();
         let known = shard.node(node).unwrap_or(&unknown);
-        let mut now_pending: Vec<_> =
-            dirty.difference(&known.pending).map(|id| id.0).take(MAX_NAMED + 1).collect();
+        // Every new owner notifies a list, so a postponed list needs no record. Thousands of them would hold `upto` back, and the next
+        // takeover would repeat all changes since.
+        let unrecorded = dirty.difference(&known.pending).filter(|id| !self.deliveries.is_postponed(**id));
+        let mut now_pending: Vec<_> = unrecorded.map(|id| id.0).take(MAX_NAMED + 1).collect();
         let is_complete = now_pending.len() <= MAX_NAMED;
         now_pending.truncate(MAX_NAMED);
         let upto = if is_complete { shard.position() } else { known.delivered_upto };
@@ -357,7 +362,8 @@ impl Notifier {
             Effect::MayBeLeftover(id) => self.check_leftover(cx, id),
             Effect::SubscriptionMoved { id, from, to, .. } if to == cx.config.node => {
                 log_subscription!(cx.shard.subscription(id), %from, "Took over the subscription");
-                self.handle_gained(cx, id)
+                self.deliveries.note_gained();
+                self.handle_gained(cx, id, from)
             }
             Effect::SubscriptionMoved { id, from, .. } if from == cx.config.node => self.hand_over(cx, id),
             _ => {}
@@ -439,7 +445,7 @@ impl Notifier {
         for _ in 0..SCANNED_PER_STEP {
             let Some(id) = self.scanned_first.pop_first() else { break };
             if !self.deliveries.has(id) {
-                self.handle_gained(cx, id);
+                self.handle_gained(cx, id, me);
             }
         }
         let checked: Vec<_> = cx.shard.subscriptions_after(after).take(SCANNED_PER_STEP).collect();
@@ -463,7 +469,7 @@ impl Notifier {
             self.disown(foreign);
         }
         for (id, due) in owned {
-            self.adopt(cx, id, due);
+            self.adopt(cx, id, due, me);
         }
         self.scan = last.map(Some);
         if self.scan.is_none() {
@@ -471,17 +477,17 @@ impl Notifier {
         }
     }
 
-    /// Handles a subscription that was moved to this manager.
-    pub fn handle_gained(&mut self, cx: &mut Context<'_>, id: SubscriptionId) {
+    /// Handles a subscription that was moved to this manager. `from` is this manager if the previous owner is unknown.
+    pub fn handle_gained(&mut self, cx: &mut Context<'_>, id: SubscriptionId, from: NodeId) {
         let ours =
             with_due_position(cx.shard, id).filter(|(subscription, _)| subscription.owner == cx.config.node);
         let Some(due) = ours.map(|(_, due)| due) else { return self.disown(id) };
         self.schedule_recheck(cx, id);
-        self.adopt(cx, id, due);
+        self.adopt(cx, id, due, from);
     }
 
     /// Owns a subscription, and notifies its watcher unless the previous owner has delivered the newest state.
-    fn adopt(&mut self, cx: &mut Context<'_>, id: SubscriptionId, due: Position) {
+    fn adopt(&mut self, cx: &mut Context<'_>, id: SubscriptionId, due: Position, from: NodeId) {
         // No position shows the changes of a list's entries, of the lists that watch a presentity, or of a peer's user. So
         // these subscriptions always count as due; otherwise a change during the takeover would be lost.
         let live = cx.shard.live_subscription(id);
@@ -490,9 +496,22 @@ impl Notifier {
                 || live.dialog.package().reports_on.is_some()
                 || is_of_peer(cx, &live.dialog)
         });
-        let may_be_due =
-            has_no_position || cx.shard.node(cx.config.node).is_none_or(|node| node.may_be_due(id, due));
+        // A move has just made the subscription pending here, unless the previous owner has delivered its state. `delivered_upto` of this
+        // node is not about that subscription, and a new manager has none: every watcher of its share would get a NOTIFY.
+        let is_recorded_as_due = match cx.shard.node(cx.config.node) {
+            Some(node) if from != cx.config.node => node.pending.contains(&id),
+            Some(node) => node.may_be_due(id, due),
+            None => true,
+        };
+        let may_be_due = has_no_position || is_recorded_as_due;
+        // A scan after a snapshot also finds lists that this node has notified. They get only what has changed, and get it at once.
+        let may_wait = !self.deliveries.has(id)
+            && !is_recorded_as_due
+            && live.is_some_and(|live| is_unchanged_list(cx, &live.dialog, from));
         self.own(cx, id, if may_be_due { Position::default() } else { due });
+        if may_wait {
+            self.deliveries.postpone(id);
+        }
         log_subscription!(
             live.filter(|_| !may_be_due),
             "The watcher has the newest state from the previous owner"
@@ -734,6 +753,17 @@ fn dispatcher_of(cx: &Context<'_>, id: SubscriptionId, stored: Option<NextHop>) 
     }
     let dialog = &cx.shard.subscription(id)?.dialog;
     Some(cx.env.ways.dispatcher_of(stored.or_else(|| NextHop::of(dialog))?, dialog))
+}
+
+/// Returns whether this is a list, and no entry in this group has changed since the last recorded deliveries of `owner`. That decides only
+/// the order of the NOTIFYs: the entries of other groups and of peers have no position here.
+fn is_unchanged_list(cx: &Context<'_>, dialog: &Dialog, owner: NodeId) -> bool {
+    let Some(owner) = cx.shard.node(owner).filter(|_| dialog.is_list()) else { return false };
+    dialog.watches().iter().all(|watch| {
+        let main = if watch.main.is_empty() { &watch.entry } else { &watch.main };
+        let presentity = cx.shard.presentity_of(main);
+        presentity.is_none_or(|presentity| presentity.position_of(dialog.event()) <= owner.delivered_upto)
+    })
 }
 
 fn is_of_peer(cx: &Context<'_>, dialog: &Dialog) -> bool {

@@ -137,7 +137,7 @@ impl Notifier {
                 self.old_flows
                     .checks
                     .insert(id, Check::Failed { propose_at: cx.now.monotonic + PROPOSE_AGAIN });
-            } else if !self.deliveries.dirty().contains(&id) {
+            } else if !self.deliveries.dirty().contains(&id) || self.deliveries.is_postponed(id) {
                 // The check has begun before a scan reached the subscription.
                 self.notify_old_flow(cx, id);
             }

@@ -49,9 +49,12 @@ impl Notifier {
             if let Some((id, user)) = self.peers.next_changed() {
                 self.lists.mark_entry(id, &user);
             } else if let Some(id) = self.lists.next_woken() {
+                if self.deliveries.is_postponed(id) && self.lists.has_had_change(id) {
+                    self.deliveries.promote(id);
+                }
                 self.deliveries.compare_again(id);
                 self.continue_fetch(cx, id);
-            } else if !cx.now.has_lease() || !self.deliveries.is_queued() || self.allowance == 0 {
+            } else if !cx.now.has_lease() || !self.deliveries.has_next() || self.allowance == 0 {
                 return self.deliveries.begin_wait(cx.now.monotonic);
             } else if !self.clients.has_room() {
                 self.deliveries.begin_wait(cx.now.monotonic);
@@ -178,7 +181,7 @@ impl Notifier {
         // A snapshot has raised the epoch, and the scan has not come this far. A NOTIFY would have a CSeq of the old epoch,
         // below those that another owner may have sent. Take the subscription over first, which queues the NOTIFY again.
         if self.scan.is_some() && self.deliveries.has_older_epoch(id, subscription.epoch) {
-            return self.handle_gained(cx, id);
+            return self.handle_gained(cx, id, cx.config.node);
         }
         let Some(watcher) = self.deliveries.accepted(id) else { return };
         let dialog = &subscription.dialog;

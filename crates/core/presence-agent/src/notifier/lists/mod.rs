@@ -84,6 +84,10 @@ struct List {
     full_by: Option<Instant>,
     /// The end of [`MAX_TAKEOVER_WAIT`], until this owner's first NOTIFY.
     takeover_by: Option<Instant>,
+    /// [`Lists::prepare`] has been called.
+    is_prepared: bool,
+    /// An entry has changed since this node owns the list.
+    has_had_change: bool,
     /// A new owner asks other groups only when the lease of the former owner has ended. That owner may lag in this group and not in the
     /// other, and send a newer state than the answer has. The watcher would then go back in time.
     asks_from: Instant,
@@ -184,7 +188,6 @@ impl Lists {
     ) {
         let Some(list) = self.lists.get_mut(&id) else {
             let takeover_by = (subscription.epoch > 1).then(|| cx.now.monotonic + MAX_TAKEOVER_WAIT);
-            self.timers.extend(takeover_by.map(|by| (by, id)));
             let asks_from = takeover_by.map_or(Instant(0), |_| cx.now.monotonic + cx.config.former_lease);
             self.lists.insert(
                 id,
@@ -213,6 +216,11 @@ impl Lists {
         self.woken.pop_first()
     }
 
+    /// Returns whether an entry of a list has changed since this node owns the list.
+    pub fn has_had_change(&self, id: SubscriptionId) -> bool {
+        self.lists.get(&id).is_some_and(|list| list.has_had_change)
+    }
+
     /// Handles a change of a presentity of this group, or of its rules.
     pub fn handle_change(&mut self, cx: &mut Context<'_>, key: &PresentityKey) {
         if !broken(Mutant::GroupsSilent) {
@@ -225,6 +233,7 @@ impl Lists {
     pub fn mark_entry(&mut self, id: SubscriptionId, key: &PresentityKey) {
         let places = self.index.range((key.clone(), id, 0)..(key.clone(), id, SOURCE));
         if let Some(list) = self.lists.get_mut(&id) {
+            list.has_had_change = true;
             places.for_each(|(.., place)| list.mark(*place));
         }
         self.woken.insert(id);
@@ -269,6 +278,13 @@ impl Lists {
         is_due: bool,
     ) -> Readiness {
         let Some(list) = self.lists.get_mut(&id) else { return Readiness::Unchanged };
+        // The waits begin here, because other groups and peers are asked only below. A postponed list may have outlasted its waits, and
+        // its full state would clear their lamps.
+        if !std::mem::replace(&mut list.is_prepared, true) {
+            list.full_by = list.full_by.map(|_| cx.now.monotonic + MAX_WAIT);
+            list.takeover_by = list.takeover_by.map(|_| cx.now.monotonic + MAX_TAKEOVER_WAIT);
+            self.timers.extend([list.full_by, list.takeover_by].into_iter().flatten().map(|by| (by, id)));
+        }
         let lost = list.in_flight.take();
         if std::mem::take(&mut list.has_lost_entries) {
             peers.retain(id, |user| {
@@ -364,6 +380,7 @@ impl Lists {
         list.keys(id).for_each(|key| _ = self.index.remove(&key));
         let by_uri = |watch: Watch| (watch.entry.uri(), watch);
         let mut before: BTreeMap<_, _> = std::mem::take(&mut list.watches).into_iter().map(by_uri).collect();
+        list.watches.reserve_exact(entries.len());
         for entry in entries {
             let (decision, version) = match before.remove(&entry.uri()) {
                 Some(watch) => (watch.decision, watch.version),
@@ -393,6 +410,7 @@ impl Lists {
     fn mark_presentity(&mut self, key: &PresentityKey) {
         for (id, place) in self.indexed(key) {
             let Some(list) = self.lists.get_mut(&id).filter(|_| place != SOURCE) else { continue };
+            list.has_had_change = true;
             // An answer that arrives after the report of a change includes that change.
             if !list.awaited.contains(&place) {
                 list.mark(place);
@@ -422,6 +440,8 @@ impl List {
             fresh: BTreeMap::new(),
             full_by: None,
             takeover_by: None,
+            is_prepared: false,
+            has_had_change: false,
             asks_from: Instant(0),
             needs_full: true,
             has_version_gap: false,

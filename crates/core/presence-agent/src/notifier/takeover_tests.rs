@@ -1,0 +1,116 @@
+//! The order of the NOTIFYs after a takeover or a start.
+
+use placement::{NodeId, PresentityKey};
+use presence::status::Status;
+use proto::v1;
+use proto::v1::command::Kind;
+
+use super::takeover_queue::MAX_OPEN;
+use crate::agent::testing::{Manager, config};
+use crate::api::{ApiRequest, ApiTicket, SetSource, SourceState, Write};
+use crate::config::AgentConfig;
+use crate::driver::Input;
+use crate::subscriber::testing::Office;
+
+const LISTS: usize = MAX_OPEN + 8;
+
+#[test]
+fn a_new_manager_notifies_a_moved_watcher_only_if_the_previous_owner_may_not_have() {
+    for is_delivered in [true, false] {
+        let mut owner = Manager::start(config(true), None);
+        assert_eq!(owner.request("SUBSCRIBE sip:bob@lab.test", "", ""), 200);
+        if is_delivered {
+            let upto = owner.with_context(|cx| cx.shard.position().0);
+            owner.apply(Kind::Delivered(v1::Delivered {
+                node: config(true).node.0,
+                upto,
+                ..Default::default()
+            }));
+        }
+        let mut new = Manager::start(AgentConfig { node: NodeId(9), ..config(true) }, Some(&owner));
+        let ids = new.with_context(|cx| cx.shard.subscriptions_after(None).map(|(id, _)| id.0).collect());
+
+        new.apply(Kind::MoveSubscriptions(v1::MoveSubscriptions { term: 1, to: 9, ids }));
+
+        assert_eq!(new.with_context(|cx| cx.shard.owners().collect::<Vec<_>>()), [NodeId(9)]);
+        assert_eq!(new.sent.is_empty(), is_delivered, "{}", new.sent);
+    }
+}
+
+#[test]
+fn a_new_owner_repeats_few_lists_at_a_time_and_silent_phones_do_not_stop_the_others() {
+    let (mut office, calls) = office_with_lists();
+
+    restart_among_silent_phones(&mut office);
+    assert_eq!(office.notified.len(), MAX_OPEN);
+    office.wait(2_000);
+
+    assert_eq!(office.notified.len(), calls.len());
+}
+
+#[test]
+fn each_accepted_list_makes_room_for_the_next() {
+    let (mut office, calls) = office_with_lists();
+    office.notified.clear();
+
+    office.restart(config(true));
+
+    assert!(calls.iter().all(|call| office.notified[call].len() == 1));
+}
+
+#[test]
+fn a_change_does_not_wait_for_the_repeated_lists() {
+    let (mut office, calls) = office_with_lists();
+    restart_among_silent_phones(&mut office);
+    let waiting = calls.iter().position(|call| !office.notified.contains_key(call)).unwrap();
+
+    set_away(&mut office, waiting);
+
+    assert!(office.notified.contains_key(&calls[waiting]));
+    assert_eq!(office.notified.len(), MAX_OPEN + 1);
+}
+
+#[test]
+fn a_list_that_may_have_missed_a_change_does_not_wait() {
+    let (mut office, calls) = office_with_lists();
+    office.are_phones_silent = true;
+
+    (0..LISTS).for_each(|key| set_away(&mut office, key));
+    restart_among_silent_phones(&mut office);
+
+    assert_eq!(office.notified.len(), calls.len());
+}
+
+/// Returns the Call-IDs of lists with one key each. The log has recorded that their phones have the newest state.
+fn office_with_lists() -> (Office, Vec<String>) {
+    let mut office = Office::start(config(true));
+    let mut calls = Vec::new();
+    for phone in 0..LISTS {
+        let list = format!(
+            "<resource-lists xmlns='urn:ietf:params:xml:ns:resource-lists'><list><entry uri='sip:k{phone}@lab.test'/></list></resource-lists>"
+        );
+        let headers = "Event: presence\r\nExpires: 3600\r\nRequire: recipient-list-subscribe\r\nSupported: eventlist\r\n\
+            Content-Type: application/resource-lists+xml\r\nContent-Disposition: recipient-list\r\n";
+        calls.push(office.subscribe(&format!("u{phone}@lab.test"), "rls@lab.test", headers, &list));
+    }
+    office.wait(3_000);
+    assert_eq!(office.notified.len(), LISTS);
+    (office, calls)
+}
+
+fn restart_among_silent_phones(office: &mut Office) {
+    office.notified.clear();
+    office.are_phones_silent = true;
+    office.restart(config(true));
+}
+
+fn set_away(office: &mut Office, key: usize) {
+    let change = SetSource {
+        presentity: PresentityKey::restored(&format!("k{key}@lab.test")),
+        source: "portal".into(),
+        state: Some(SourceState { status: Some(Status::Away), ..SourceState::default() }),
+        credentials: None,
+        write: Write::internal(),
+    };
+    office.input_at_once(Input::Api(ApiTicket(1), ApiRequest::SetSource(change)));
+}
