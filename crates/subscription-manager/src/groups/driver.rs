@@ -59,6 +59,8 @@ pub struct Driver {
     /// As last reported to the router.
     status: Option<AgentStatus>,
     last_ticket: ApiTicket,
+    /// The inputs that were handled since NOTIFYs were last allowed.
+    handled_inputs: usize,
     gauges: Gauges,
     sampling: sip::Sampling,
 }
@@ -183,6 +185,7 @@ impl Driver {
             system: api.system.clone(),
             status: None,
             last_ticket,
+            handled_inputs: 0,
             gauges,
             sampling: config.traces.sampling(),
         })
@@ -201,6 +204,7 @@ impl Driver {
         let mut lag_check = self.allow_notifies();
         let mut woken_at = Instant::now();
         let mut worked = Duration::ZERO;
+        let mut inputs_first_until = woken_at;
         loop {
             if self.agent.allowed_notifies() == 0 || lag_check.is_some_and(|at| at <= self.now().monotonic) {
                 lag_check = self.allow_notifies();
@@ -233,8 +237,11 @@ impl Driver {
             if due < timer.deadline() || timer.is_elapsed() {
                 timer.as_mut().reset(due);
             }
+            // After a long step of the log the inputs get as much time. A takeover is a series of such steps, and with one batch of inputs
+            // between them, pings and responses would wait until its end.
+            let reads_log = done_at >= inputs_first_until || self.inputs.is_empty();
             let wakeup = tokio::select! {
-                event = self.events.next() => Wakeup::Log(event),
+                event = self.events.next(), if reads_log => Wakeup::Log(event),
                 input = self.inputs.recv() => Wakeup::Input(input),
                 Some(event) = signals.next() => Wakeup::Signal(event),
                 () = &mut timer => Wakeup::Timer,
@@ -245,7 +252,13 @@ impl Driver {
                 runtime::long_step(|| self.take_routed()).await;
             }
             match wakeup {
-                Wakeup::Log(Some(event)) => self.take_events(event, woken_at).await,
+                Wakeup::Log(Some(event)) => {
+                    self.take_events(event, woken_at).await;
+                    let step = woken_at.elapsed();
+                    if step >= TURN {
+                        inputs_first_until = woken_at + 2 * step;
+                    }
+                }
                 Wakeup::Log(None) if self.shell.group.has_left() => return Ok(self.leave()),
                 Wakeup::Log(None) => {
                     bail!("the log of group {group} failed; the messages before this one have the reason")
@@ -290,7 +303,8 @@ impl Driver {
         let lagging = self.shell.links.lagging();
         let now = self.now();
         let check_at = (!lagging.is_empty()).then(|| now.monotonic + LAG_CHECK);
-        self.agent.allow_notifies(NOTIFIES, lagging, now);
+        let handled = std::mem::take(&mut self.handled_inputs);
+        self.agent.allow_notifies(allowed_notifies(self.inputs.len(), handled), lagging, now);
         check_at
     }
 
@@ -508,6 +522,7 @@ impl Driver {
     }
 
     fn take_input(&mut self, input: DriverInput, now: Now) {
+        self.handled_inputs += 1;
         // Another group may have sent the input after its split.
         self.follow_routes();
         match input {
@@ -601,6 +616,14 @@ impl Driver {
     }
 }
 
+/// Returns how many NOTIFYs and retransmissions may follow: while inputs wait, one for two inputs that were handled.
+///
+/// Each NOTIFY brings a response. A driver that sends faster than it reads fills its own queue with these responses. Pings and requests
+/// would wait behind them, and Timer E would retransmit NOTIFYs that are answered, each copy with another response.
+fn allowed_notifies(waiting_inputs: usize, handled_inputs: usize) -> usize {
+    if waiting_inputs > BATCH { NOTIFIES.min(handled_inputs / 2) } else { NOTIFIES }
+}
+
 fn agent_config(
     config: &ManagerConfig,
     customers: &ManagerCustomers,
@@ -627,5 +650,29 @@ fn agent_config(
         sent_by: config.node.sip.clone(),
         settings: config.agent.clone(),
         limits: config.agent_limits,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_queue_of_inputs_drains_during_a_long_burst_and_the_burst_goes_on() {
+        let mut waiting = 4_096;
+        let mut handled = 0;
+        let mut sent = 0;
+
+        // Each NOTIFY is answered at once. The log or a timer takes two of three turns.
+        for turn in 0..3_000 {
+            let allowed = allowed_notifies(waiting, handled);
+            sent += allowed;
+            waiting += allowed;
+            assert!(turn < 500 || waiting <= BATCH + NOTIFIES, "{waiting} inputs in turn {turn}");
+            handled = if turn % 3 == 0 { waiting.min(BATCH) } else { 0 };
+            waiting -= handled;
+        }
+
+        assert!(sent >= 900 * BATCH, "{sent} NOTIFYs");
     }
 }
