@@ -17,6 +17,9 @@ const CATALOGUE: &str = "catalogue";
 /// The address at which a manager was asked, and its status or why it gave none.
 pub type StatusAnswer = (String, Result<NodeStatus, String>);
 
+/// The managers that report a failure, each with its report, by the kind and the name of the work.
+type FailureReports<'a> = BTreeMap<(&'a str, &'a str), Vec<(&'a str, &'a Work)>>;
+
 impl Observations {
     pub fn of(answers: &[StatusAnswer]) -> Observations {
         let Some(newest) = nodes(answers).max_by_key(|node| node.directory) else {
@@ -25,12 +28,13 @@ impl Observations {
         let work = Work::merged(nodes(answers).flat_map(|node| node.work.clone()));
         // The entry of the catalogue is the view of one manager. Whether a group has a majority follows from the reports of all.
         let failing_work = work.iter().filter(|work| work.is_failing() && work.kind != CATALOGUE);
+        let reports = failure_reports(answers);
         Observations {
             members: newest.members.iter().map(|member| observed(member, answers)).collect(),
             is_one_machine: newest.members.iter().all(is_on_loopback),
             placed: newest.holders.iter().map(|holders| (holders.group, holders.voters.clone())).collect(),
             opening_group: newest.splitting.map(|split| split.child),
-            failing_work: failing_work.map(|work| failing(work, answers)).collect(),
+            failing_work: failing_work.map(|work| failing(work, &reports)).collect(),
             billing: work.iter().find_map(|work| work.health.as_ref()?.billing),
             is_switching_sites: newest.is_switching_sites,
             agreed_founder: nodes(answers).map(|node| node.agreed_founder).find(|founder| *founder != 0),
@@ -184,17 +188,29 @@ fn has_time_jumped(work: &Work) -> bool {
     work.kind == "clock" && work.health.as_ref().is_some_and(|health| !health.passed_over.is_empty())
 }
 
-fn failing(work: &Work, answers: &[StatusAnswer]) -> FailingWork {
+/// Indexes the reports, because a search for each failing PBX would cost the square of their number.
+fn failure_reports(answers: &[StatusAnswer]) -> FailureReports<'_> {
+    let mut reports = FailureReports::new();
+    for node in nodes(answers) {
+        for work in node.work.iter().filter(|work| work.is_failing()) {
+            reports.entry((&work.kind, &work.name)).or_default().push((&node.name, work));
+        }
+    }
+    reports
+}
+
+fn failing<'a>(work: &'a Work, all: &FailureReports<'a>) -> FailingWork {
     let Work { kind, name, .. } = work;
-    let fails = |own: &Work| own.kind == *kind && own.name == *name && own.is_failing();
-    let reports = nodes(answers).flat_map(|node| &node.work).filter(|own| fails(own));
+    let reports = all.get(&(kind.as_str(), name.as_str())).map(Vec::as_slice).unwrap_or_default();
     let area = match kind.as_str() {
         // The least certain report decides, so that no finding clears the adapters without evidence.
-        "billing" => match reports.map(|own| own.health.as_ref()?.reaches_adapter).min().flatten() {
-            Some(true) => WorkArea::Billing,
-            Some(false) => WorkArea::Adapters,
-            None => WorkArea::AdaptersOrBilling,
-        },
+        "billing" => {
+            match reports.iter().map(|(_, own)| own.health.as_ref()?.reaches_adapter).min().flatten() {
+                Some(true) => WorkArea::Billing,
+                Some(false) => WorkArea::Adapters,
+                None => WorkArea::AdaptersOrBilling,
+            }
+        }
         "certificate" => WorkArea::Certificate,
         "clock" => WorkArea::Clock,
         "rival" => WorkArea::Rival,
@@ -206,7 +222,7 @@ fn failing(work: &Work, answers: &[StatusAnswer]) -> FailingWork {
     let title = if area == WorkArea::Tenant { format!("{kind} (tenants)") } else { format!("{kind} {name}") };
     let reason = work.health.as_ref().map(|health: &Health| health.last_error.clone());
     // The work of tenants has one finding for many entries, so the observers of one entry would mislead.
-    let observing = nodes(answers).filter(|node| area != WorkArea::Tenant && node.work.iter().any(fails));
-    let observers = observing.map(|node| node.name.clone()).collect();
+    let observing = reports.iter().filter(|_| area != WorkArea::Tenant);
+    let observers = observing.map(|(manager, _)| (*manager).to_owned()).collect();
     FailingWork { area, title: title.trim_end().to_owned(), reason: reason.unwrap_or_default(), observers }
 }

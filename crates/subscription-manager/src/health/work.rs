@@ -9,7 +9,7 @@ use futures_util::future::join_all;
 use metrics::gauge;
 use placement::NodeId;
 use presence_agent::auth::demo;
-use proto::v1::{Health, Work};
+use proto::v1::{Health, StatusRequest, Work};
 use runtime::unix_millis;
 use tokio::sync::watch;
 use tracing::debug;
@@ -81,6 +81,26 @@ pub async fn collect(
         collected.send_replace(all);
         runtime::tick(INTERVAL).await;
     }
+}
+
+/// Returns the entries that a status has. A brief status gives the same verdict: a PBX fails if any manager reports its failure, and
+/// the PBXs of tenants have one finding together.
+pub fn for_status(all: &[Work], request: &StatusRequest) -> Vec<Work> {
+    if !request.is_brief {
+        return all.to_vec();
+    }
+    let mut brief = Vec::new();
+    let mut has_pbx_of_tenant = false;
+    for work in all {
+        if WorkKind::Pbx.is_kind_of(work) {
+            if !work.is_failing() || work.is_of_tenant && has_pbx_of_tenant {
+                continue;
+            }
+            has_pbx_of_tenant |= work.is_of_tenant;
+        }
+        brief.push(work.clone());
+    }
+    brief
 }
 
 /// Returns an entry if other processes would refuse the certificate of this manager. Open connections go on, so nothing else shows that.
@@ -233,5 +253,26 @@ mod tests {
         let lacks_majority = |unreached| unserved_catalogue(&voters, unreached).starts_with("no majority");
 
         assert_eq!([&voters[3..], &voters[2..], &voters[1..]].map(lacks_majority), [false, false, true]);
+    }
+
+    #[test]
+    fn a_brief_status_gives_the_same_verdict_without_a_row_for_each_pbx() {
+        let pbx = |number: usize| {
+            let health = if number < 500 { Health::default() } else { failing("refused".into()) };
+            Work { is_of_tenant: number < 998, ..WorkKind::Pbx.work(&format!("c{number}.test"), health) }
+        };
+        let mut all = vec![WorkKind::Connector.work("crm", Health::default())];
+        all.extend((0..1_000).map(pbx));
+        let verdict = |work: &[Work]| {
+            let status = proto::v1::NodeStatus { work: work.to_vec(), ..Default::default() };
+            verdict::judge(&verdict::Observations::of(&[(String::new(), Ok(status))]))
+        };
+
+        let brief = for_status(&all, &StatusRequest { is_brief: true });
+
+        let names: Vec<_> = brief.iter().map(|work| work.name.as_str()).collect();
+        assert_eq!(names, ["crm", "c500.test", "c998.test", "c999.test"]);
+        assert_eq!(verdict(&brief), verdict(&all));
+        assert_eq!(for_status(&all, &StatusRequest::default()), all);
     }
 }

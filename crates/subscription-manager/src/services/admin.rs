@@ -242,7 +242,7 @@ impl Admin for AdminService {
             cluster: topology.cluster.0,
             level: topology.level,
             directory: topology.version,
-            work: api.work.borrow().clone(),
+            work: crate::health::work::for_status(&api.work.borrow(), request.get_ref()),
             issuers: self.link.api()?.catalogue().map_or(0, |state| {
                 state.tenancy.catalogue.tenants().values().filter(|tenant| tenant.issuer.is_some()).count()
                     as u32

@@ -60,14 +60,15 @@ impl AdminService {
     }
 
     async fn status_of(&self, api: &MemberApi, node: NodeId) -> Result<NodeStatus, Status> {
+        let request = StatusRequest { is_brief: true };
         if node == api.system.node() {
-            return Ok(self.status(Request::new(StatusRequest {})).await?.into_inner());
+            return Ok(self.status(Request::new(request)).await?.into_inner());
         }
         let known = self.channels.lock().remove(&node);
         let channel = known
             .or_else(|| api.members.channel(node))
             .ok_or_else(|| Status::unavailable("its address is not known"))?;
-        let status = AdminClient::new(channel.clone()).status(StatusRequest {}).await?.into_inner();
+        let status = AdminClient::new(channel.clone()).status(request).await?.into_inner();
         if status.node != node.0 || status.cluster != api.topology.borrow().cluster.0 {
             return Err(Status::unavailable("another manager has its address"));
         }

@@ -340,8 +340,9 @@ impl Cluster {
     pub fn backs_up_record(&self, manager: Number) -> bool {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
         let endpoint = Endpoint::from_shared(self.grpc(manager)).expect("a URL");
-        let status = runtime
-            .block_on(async { AdminClient::new(endpoint.connect_lazy()).status(StatusRequest {}).await });
+        let status = runtime.block_on(async {
+            AdminClient::new(endpoint.connect_lazy()).status(StatusRequest::default()).await
+        });
         status.is_ok_and(|status| status.get_ref().backs_up_record)
     }
 

@@ -91,7 +91,7 @@ impl Manager {
     fn progress(&self) -> (u64, u64) {
         self.runtime.block_on(async {
             let mut admin = AdminClient::new(self.channel());
-            let status = admin.status(v1::StatusRequest {}).await.expect("a status").into_inner();
+            let status = admin.status(v1::StatusRequest::default()).await.expect("a status").into_inner();
             let group = status.groups.iter().find(|group| group.group != 0).expect("there is a group");
             (group.applied, group.snapshot)
         })

@@ -15,7 +15,7 @@ use verdict::StatusAnswer;
 use crate::clients::caller::Caller;
 use crate::error::{ApiError, ApiResult};
 use crate::gate::ApiGate;
-use crate::managers::{ManagerClient, PROBE_TIMEOUT, READ_TIMEOUT};
+use crate::managers::{BRIEF_STATUS, ManagerClient, PROBE_TIMEOUT, READ_TIMEOUT, WHOLE_STATUS};
 
 /// More than a leader needs to hand a group over.
 const HANDOVER: Duration = Duration::from_millis(600);
@@ -27,14 +27,14 @@ pub struct ClusterApi {
 }
 
 impl ClusterApi {
-    /// Returns the status of every manager, without a check of rights. Asks twice if all answer and a group has no leader, because a
+    /// Returns the brief status of every manager, without a check of rights. Asks twice if all answer and a group has no leader, because a
     /// planned handover is no fault.
     pub(crate) async fn settled_status(&self) -> Vec<StatusAnswer> {
-        self.settled_within(READ_TIMEOUT).await
+        self.settled_within(BRIEF_STATUS, READ_TIMEOUT).await
     }
 
-    async fn settled_within(&self, limit: Duration) -> Vec<StatusAnswer> {
-        let managers = self.managers.status_within(limit).await;
+    async fn settled_within(&self, request: v1::StatusRequest, limit: Duration) -> Vec<StatusAnswer> {
+        let managers = self.managers.status_within(request, limit).await;
         let nodes: Vec<_> = managers.iter().filter_map(|(_, answer)| answer.as_ref().ok()).collect();
         let lacks_leader =
             |node: &&v1::NodeStatus| !node.is_standby && node.groups.iter().any(|group| group.leader == 0);
@@ -42,27 +42,28 @@ impl ClusterApi {
             return managers;
         }
         tokio::time::sleep(HANDOVER).await;
-        self.managers.status_within(limit).await
+        self.managers.status_within(request, limit).await
     }
 
     /// Returns the verdict and the status of every manager.
     pub async fn judged_status(&self, caller: &Caller) -> ApiResult<(Verdict, Vec<StatusAnswer>)> {
-        self.judged_within(caller, READ_TIMEOUT).await
+        self.judged_within(caller, WHOLE_STATUS, READ_TIMEOUT).await
     }
 
-    /// The same for a live view. It waits for a manager only as long as a probe does; otherwise a lost machine would delay the news of the
+    /// The same for a live view, with the brief status. It waits for a manager only as long as a probe does; otherwise a lost machine would delay the news of the
     /// next leader.
     pub async fn prompt_status(&self, caller: &Caller) -> ApiResult<(Verdict, Vec<StatusAnswer>)> {
-        self.judged_within(caller, PROBE_TIMEOUT).await
+        self.judged_within(caller, BRIEF_STATUS, PROBE_TIMEOUT).await
     }
 
     async fn judged_within(
         &self,
         caller: &Caller,
+        request: v1::StatusRequest,
         limit: Duration,
     ) -> ApiResult<(Verdict, Vec<StatusAnswer>)> {
-        self.gate.admit::<op::Status>(caller, v1::StatusRequest {}).await?;
-        let mut managers = self.settled_within(limit).await;
+        self.gate.admit::<op::Status>(caller, request).await?;
+        let mut managers = self.settled_within(request, limit).await;
         let mut observations = verdict::Observations::of(&managers);
         let is_operator = self.gate.access.check::<op::Vitals>(caller).is_ok();
         if !is_operator {

@@ -450,3 +450,5 @@ fn timed_out() -> Status {
 
 #[cfg(test)]
 mod tests;
+
+pub(crate) use probing::{BRIEF_STATUS, WHOLE_STATUS};

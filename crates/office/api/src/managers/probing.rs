@@ -29,20 +29,28 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 const LOG_TIME_TIMEOUT: Duration = timeouts::LEADER_WAIT;
 /// The interval of status requests during that wait.
 const LOG_TIME_INTERVAL: Duration = Duration::from_millis(200);
+/// The status with a row for each PBX.
+pub(crate) const WHOLE_STATUS: StatusRequest = StatusRequest { is_brief: false };
+/// The status that is enough for a probe and for the verdict.
+pub(crate) const BRIEF_STATUS: StatusRequest = StatusRequest { is_brief: true };
 
 impl ManagerClient {
     /// Returns the status of every member, the configured managers first, in their order. While the members are
     /// unknown: the result of each address.
     pub async fn status(&self) -> Vec<(String, Result<NodeStatus, String>)> {
-        self.status_within(READ_TIMEOUT).await
+        self.status_within(WHOLE_STATUS, READ_TIMEOUT).await
     }
 
-    /// The same with another timeout for each manager.
-    pub(crate) async fn status_within(&self, limit: Duration) -> Vec<(String, Result<NodeStatus, String>)> {
+    /// The same with another request, and another timeout for each manager.
+    pub(crate) async fn status_within(
+        &self,
+        request: StatusRequest,
+        limit: Duration,
+    ) -> Vec<(String, Result<NodeStatus, String>)> {
         self.find_members().await;
         let used = self.used();
         let mut answers = join_all(used.iter().map(async |manager| {
-            let answer = manager.status(limit).await.and_then(|status| self.own(manager, status));
+            let answer = manager.status(request, limit).await.and_then(|status| self.own(manager, status));
             (manager.address.clone(), answer.map_err(|status| rpc::reason(&status)))
         }))
         .await;
@@ -63,7 +71,7 @@ impl ManagerClient {
                 })
             };
             let others = members.into_iter().filter(|member| !was_asked(member));
-            let others = join_all(others.map(|member| self.ask_unprobed(member))).await;
+            let others = join_all(others.map(|member| self.ask_unprobed(member, request))).await;
             answers.extend(others.into_iter().flatten().map(|(address, status)| (address, Ok(status))));
         }
         answers
@@ -99,7 +107,7 @@ impl ManagerClient {
             if let Some(clock) = self.probed_clock() {
                 return Ok(clock);
             }
-            let status = self.read::<op::Status>(StatusRequest {}).await?;
+            let status = self.read::<op::Status>(BRIEF_STATUS).await?;
             if let Some(clock) = LogClock::of(&status) {
                 return Ok(clock);
             }
@@ -111,9 +119,10 @@ impl ManagerClient {
         *self.clock.lock()
     }
 
-    async fn ask_unprobed(&self, member: Member) -> Option<(String, NodeStatus)> {
+    async fn ask_unprobed(&self, member: Member, request: StatusRequest) -> Option<(String, NodeStatus)> {
         let manager = Manager::new(&member.grpc, &self.internal_tls).ok()?;
-        let status = manager.status(PROBE_TIMEOUT).await.ok().filter(|status| status.node == member.node)?;
+        let status =
+            manager.status(request, PROBE_TIMEOUT).await.ok().filter(|status| status.node == member.node)?;
         Some((member.grpc, self.own(&manager, status).ok()?))
     }
 
@@ -148,9 +157,9 @@ impl ManagerClient {
     async fn announce_to(&self, manager: &Manager, metadata: &MetadataMap) -> Result<NodeStatus, Status> {
         let is_drill = ClusterId(self.cluster.load(Ordering::Relaxed)).is_drill();
         if is_drill && !self.configured.iter().any(|configured| configured.address == manager.address) {
-            return manager.status(PROBE_TIMEOUT).await;
+            return manager.status(BRIEF_STATUS, PROBE_TIMEOUT).await;
         }
-        manager.status_with(metadata, PROBE_TIMEOUT).await
+        manager.status_with(BRIEF_STATUS, metadata, PROBE_TIMEOUT).await
     }
 
     /// Returns the id of the cluster, 0 if no manager answers. Positions are valid within one cluster only.
@@ -269,12 +278,17 @@ impl ManagerClient {
 }
 
 impl Manager {
-    async fn status(&self, limit: Duration) -> Result<NodeStatus, Status> {
-        self.status_with(&MetadataMap::new(), limit).await
+    async fn status(&self, request: StatusRequest, limit: Duration) -> Result<NodeStatus, Status> {
+        self.status_with(request, &MetadataMap::new(), limit).await
     }
 
-    async fn status_with(&self, metadata: &MetadataMap, limit: Duration) -> Result<NodeStatus, Status> {
-        let mut request = EncodedRequest::new::<op::Status>(StatusRequest {});
+    async fn status_with(
+        &self,
+        request: StatusRequest,
+        metadata: &MetadataMap,
+        limit: Duration,
+    ) -> Result<NodeStatus, Status> {
+        let mut request = EncodedRequest::new::<op::Status>(request);
         request.metadata.clone_from(metadata);
         let answer = timeout(limit, request.send(self.channel.clone())).await;
         op::Status::decode(answer.map_err(|_| timed_out())??)

@@ -273,7 +273,7 @@ async fn stored(api: &Api, path: &str) -> Value {
 }
 
 async fn log_time(manager: &TestManager) -> u64 {
-    let status = AdminClient::new(manager.channel.clone()).status(StatusRequest {}).await.unwrap();
+    let status = AdminClient::new(manager.channel.clone()).status(StatusRequest::default()).await.unwrap();
     status.into_inner().groups[0].log_time
 }
 

@@ -182,7 +182,11 @@ impl TestManager {
     }
 
     pub async fn status(&self) -> v1::NodeStatus {
-        AdminClient::new(self.channel.clone()).status(v1::StatusRequest {}).await.unwrap().into_inner()
+        AdminClient::new(self.channel.clone())
+            .status(v1::StatusRequest::default())
+            .await
+            .unwrap()
+            .into_inner()
     }
 
     pub async fn state(&self, user: &str) -> v1::PresentityState {
