@@ -71,9 +71,13 @@ impl RequestOutcomes {
     /// Returns the value of the header, such as `complete,managers * 12 4 answers,pbx acme.test 0 0 silent`.
     pub fn header(mut self) -> String {
         // Write the sums first, so that many failing tenants cannot hide a failure of the cluster. The domains of a shared upstream may
-        // be thousands, so they come last.
+        // be thousands, so they come last. A silent PBX that no phone has needed yet must not displace a PBX whose phones fail.
         self.failures.sort_by_key(|failed| {
-            (failed.domain.is_some(), matches!(failed.server, RequestServer::Upstream(_)))
+            (
+                failed.domain.is_some(),
+                matches!(failed.server, RequestServer::Upstream(_)),
+                !failed.is_lasting(),
+            )
         });
         let mut entries = String::new();
         for failed in &self.failures {
@@ -188,6 +192,18 @@ mod tests {
         let read = RequestOutcomes::of_header(header.as_bytes()).unwrap();
         assert!(header.len() < 8 * 1024 && read.is_incomplete);
         assert_eq!(read.failures[0].server, RequestServer::Managers);
+    }
+
+    #[test]
+    fn a_pbx_whose_phones_fail_is_named_before_pbxs_that_are_only_silent() {
+        let of_tenant = |number| failed(RequestServer::Pbx, Some(format!("customer-{number}.test")));
+        let idle = |number| FailedRequests { requests: 0, seconds: 0, is_silent: true, ..of_tenant(number) };
+        let mut failures: Vec<_> = (0..1_000).map(idle).collect();
+        failures.push(of_tenant(1_000));
+
+        let header = RequestOutcomes { failures, is_incomplete: false }.header();
+
+        assert_eq!(RequestOutcomes::of_header(header.as_bytes()).unwrap().failures[0], of_tenant(1_000));
     }
 
     fn failed(server: RequestServer, domain: Option<String>) -> FailedRequests {

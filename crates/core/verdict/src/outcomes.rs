@@ -30,6 +30,12 @@ pub(crate) fn judge(observations: &Observations, groups: &[GroupState<'_>], verd
         }
     }
     let mut findings: Vec<_> = by_server.into_iter().map(|(server, all)| of_server(server, &all)).collect();
+    if are_cut_short(&verdict.processes) {
+        for finding in findings.iter_mut().filter(|finding| finding.kind == FindingKind::TenantPbxDown) {
+            finding.text +=
+                " Further PBXs may fail too, because a dispatcher reports only about 200 domains.";
+        }
+    }
     findings.extend(observations.serving_site().filter_map(|member| overdue_notify(member, groups)));
     findings.extend(closed_flows(observations));
     if findings.iter().any(|finding| finding.kind.is_outage() || finding.kind == FindingKind::ProxyTlsFailing)
@@ -46,6 +52,12 @@ pub(crate) fn failures(processes: &[ProcessSighting]) -> impl Iterator<Item = (&
         let all = contact.outcomes.iter().flat_map(|outcomes| &outcomes.failures);
         all.filter(|failed| failed.is_silent || failed.is_lasting()).map(|failed| (&*contact.name, failed))
     })
+}
+
+/// Returns whether a running dispatcher has more failing domains than its ping can name.
+pub(crate) fn are_cut_short(processes: &[ProcessSighting]) -> bool {
+    let running = processes.iter().filter(|process| process.is_running());
+    running.flat_map(|process| &process.contact.outcomes).any(|outcomes| outcomes.is_incomplete)
 }
 
 fn of_server(server: &RequestServer, reports: &[(&str, &FailedRequests)]) -> Finding {

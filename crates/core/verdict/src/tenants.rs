@@ -42,6 +42,8 @@ pub enum TenantFindingKind {
     ConnectorFailing,
     PeopleLimit,
     OpenQuestions,
+    /// Last, because it can apply to most tenants at once, and must not hide those with a known problem.
+    PbxUnknown,
 }
 
 const SEE_STATUS: &str = "The operator sees the cause in `vedette ctl status`.";
@@ -62,6 +64,11 @@ impl TenantHealths {
         }
         for pbx in &pbxs.pbxs {
             healths.add_links(pbx);
+        }
+        if outcomes::are_cut_short(&verdict.processes) {
+            for pbx in pbxs.pbxs.iter().filter(|pbx| pbx.is_upstream) {
+                healths.add_unknown(&pbx.domain);
+            }
         }
         for user in &pbxs.unvouched {
             healths.add_unvouched(user);
@@ -138,6 +145,20 @@ impl TenantHealths {
         }
     }
 
+    /// Without this finding, a tenant whose silent PBX did not fit into the pings would read that it has no problem.
+    fn add_unknown(&mut self, domain: &str) {
+        let mut findings = self.by_domain.get(domain).into_iter().flatten();
+        if findings.any(|finding| finding.kind == TenantFindingKind::PbxFailing) {
+            return;
+        }
+        let text = format!("It is not known at present whether the PBX of {domain} answers.");
+        self.add(TenantFindingKind::PbxUnknown.at(
+            domain,
+            text,
+            "The operator can try it with `vedette ctl pbx check`.",
+        ));
+    }
+
     fn add_unvouched(&mut self, v1::UnvouchedUser { user, advice }: &v1::UnvouchedUser) {
         let Some((_, domain)) = user.rsplit_once('@') else { return };
         let text =
@@ -151,6 +172,17 @@ impl TenantHealths {
 }
 
 impl TenantFindingKind {
+    pub const ALL: [TenantFindingKind; 8] = [
+        TenantFindingKind::Suspended,
+        TenantFindingKind::PbxFailing,
+        TenantFindingKind::DeliveryFailing,
+        TenantFindingKind::Unvouched,
+        TenantFindingKind::ConnectorFailing,
+        TenantFindingKind::PeopleLimit,
+        TenantFindingKind::OpenQuestions,
+        TenantFindingKind::PbxUnknown,
+    ];
+
     pub fn name(self) -> &'static str {
         match self {
             TenantFindingKind::Suspended => "suspended",
@@ -160,6 +192,7 @@ impl TenantFindingKind {
             TenantFindingKind::ConnectorFailing => "connector_failing",
             TenantFindingKind::PeopleLimit => "people_limit",
             TenantFindingKind::OpenQuestions => "open_questions",
+            TenantFindingKind::PbxUnknown => "pbx_unknown",
         }
     }
 
@@ -259,6 +292,23 @@ mod tests {
         assert_eq!(status(&silence_of("globex.test")), "ok");
         assert_eq!(status(&silence_of("acme.test")), "failing");
         assert_eq!(status(&cluster("abc", 0)), "unknown");
+    }
+
+    #[test]
+    fn a_report_that_is_cut_short_clears_no_pbx_and_the_verdict_says_so() {
+        let cut_after = |domain| {
+            let mut observed = with_failure(failed(RequestServer::Pbx, Some(domain)));
+            for node in 1..=3 {
+                let dispatcher = &mut report(&mut observed, node).processes.as_mut().unwrap()[0];
+                dispatcher.contact.outcomes.as_mut().unwrap().is_incomplete = true;
+            }
+            observed
+        };
+        let of_acme = |domain| kinds(&TenantHealths::new(&cut_after(domain), &pbxs()), &tenant("acme"));
+
+        assert_eq!(of_acme("globex.test"), ["pbx_unknown"]);
+        assert_eq!(of_acme("acme.test"), ["pbx_failing"]);
+        assert!(crate::judge(&cut_after("acme.test")).findings[0].text.contains("Further PBXs may fail"));
     }
 
     #[test]

@@ -8,9 +8,11 @@
 //! | `route` | the type of a route, and the request that a client makes of it |
 //! | `description`, `openapi` | what is said about one route, and the document of all routes |
 //! | `names` | the headers and media types |
+//! | `long_lists` | how `ctl` and the pages show a list that grows with the customers |
 
 mod description;
 pub mod json;
+pub mod long_lists;
 pub mod names;
 pub mod openapi;
 pub mod query;

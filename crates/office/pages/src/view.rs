@@ -1,6 +1,7 @@
 //! How a status, a time and a duration are shown.
 
 use askama::filters::{Html, escape};
+use http_api::long_lists::{ListExcerpt, ListRow, RowChoice};
 use presence::compositor::SourceOrigin;
 use presence::status::Status;
 use presence::time::Timestamp;
@@ -135,6 +136,11 @@ pub fn with_code(sentence: &str) -> String {
         rest = after;
     }
     html + rest
+}
+
+/// Returns the rows that a page of the status has of lists that may be long.
+pub fn excerpt<T: ListRow>(all: &[T]) -> ListExcerpt<'_, T> {
+    ListExcerpt::of(all, RowChoice::FirstProblems)
 }
 
 #[cfg(test)]

@@ -26,6 +26,8 @@ const SAMPLE_SECONDS: u64 = 10;
 const MAX_SAMPLES: usize = 360;
 const REFUSAL_SECONDS: usize = 60;
 const MAX_EVENTS: usize = 200;
+/// The events of PBXs have their own limit. Otherwise a fault that cuts off many PBXs would displace the events that explain it.
+const MAX_PBX_EVENTS: usize = 20;
 const COMPARE_EVERY: Duration = Duration::from_secs(1);
 const MEASURE_DISK_EVERY: Duration = Duration::from_secs(5);
 /// A disk with less than this percentage free gets a warning.
@@ -45,6 +47,7 @@ pub struct Vitals {
 struct Recent {
     samples: VecDeque<VitalsSample>,
     events: VecDeque<NodeEvent>,
+    pbx_events: VecDeque<NodeEvent>,
     dispatchers: Vec<String>,
     disk: Option<DiskSpace>,
     findings: Conditions,
@@ -58,6 +61,7 @@ struct Condition {
     is_bad: bool,
     /// The end of a bad condition is good, and the other way round. `None` if the next condition says enough.
     end: Option<String>,
+    is_of_pbx: bool,
 }
 
 /// By a key that stays the same while the condition holds.
@@ -77,7 +81,7 @@ impl Vitals {
             disk_free,
             dispatchers: recent.dispatchers.clone(),
             samples: recent.samples.iter().copied().collect(),
-            events: recent.events.iter().cloned().collect(),
+            events: recent.all_events(),
         }
     }
 
@@ -108,7 +112,7 @@ pub async fn record(link: ApiLink, vitals: Vitals, data: PathBuf, dispatchers: D
     let Ok(api) = link.api() else { return };
     let Vitals { tally, recent } = &vitals;
     let start = format!("Manager {} started with version {VERSION}", api.name);
-    recent.lock().add_event(unix_millis(), start, false);
+    recent.lock().add_event(NodeEvent { at: unix_millis(), text: start, is_bad: false }, None);
     let locally = async {
         let mut known = Conditions::new();
         // The first comparison waits too, so that an election at the start is no event.
@@ -158,25 +162,42 @@ impl Recent {
     /// Adds an event for each condition that has ended or begun, and replaces `known`.
     fn compare(&mut self, now: u64, known: &mut Conditions, present: Conditions) {
         for (_, ended) in known.iter().filter(|(key, _)| !present.contains_key(*key)) {
-            ended.end.iter().for_each(|text| self.add_event(now, text.clone(), !ended.is_bad));
+            if let Some(text) = ended.end.clone() {
+                self.add_event(NodeEvent { at: now, text, is_bad: !ended.is_bad }, Some(ended));
+            }
         }
         for (_, begun) in present.iter().filter(|(key, _)| !known.contains_key(*key)) {
-            self.add_event(now, begun.begin.clone(), begun.is_bad);
+            self.add_event(
+                NodeEvent { at: now, text: begun.begin.clone(), is_bad: begun.is_bad },
+                Some(begun),
+            );
         }
         *known = present;
     }
 
-    fn add_event(&mut self, at: u64, text: String, is_bad: bool) {
-        if self.events.len() == MAX_EVENTS {
-            self.events.pop_front();
+    fn add_event(&mut self, event: NodeEvent, cause: Option<&Condition>) {
+        let (events, limit) = if cause.is_some_and(|cause| cause.is_of_pbx) {
+            (&mut self.pbx_events, MAX_PBX_EVENTS)
+        } else {
+            (&mut self.events, MAX_EVENTS)
+        };
+        if events.len() == limit {
+            events.pop_front();
         }
-        self.events.push_back(NodeEvent { at, text, is_bad });
+        events.push_back(event);
+    }
+
+    /// Returns the oldest event first.
+    fn all_events(&self) -> Vec<NodeEvent> {
+        let mut all: Vec<_> = self.events.iter().chain(&self.pbx_events).cloned().collect();
+        all.sort_by_key(|event| event.at);
+        all
     }
 }
 
 impl Condition {
     fn keyed(begin: String, is_bad: bool, end: Option<String>) -> (String, Condition) {
-        (begin.clone(), Condition { begin, is_bad, end })
+        (begin.clone(), Condition { begin, is_bad, end, is_of_pbx: false })
     }
 }
 
@@ -210,7 +231,8 @@ fn of_group(group: &Group, topology: &Topology) -> (String, Condition) {
 /// The calendars and connectors of tenants are left out, because their failures would displace all other events.
 fn of_work(work: &Work) -> Option<(String, Condition)> {
     let health = work.health.as_ref().filter(|health| health.is_failing())?;
-    let subject = if super::WorkKind::Pbx.is_kind_of(work) {
+    let is_of_pbx = super::WorkKind::Pbx.is_kind_of(work);
+    let subject = if is_of_pbx {
         format!("The PBX of {}", work.name)
     } else if work.is_of_tenant {
         return None;
@@ -221,7 +243,7 @@ fn of_work(work: &Work) -> Option<(String, Condition)> {
     };
     let begin = format!("{subject} fails: {}", health.last_error);
     let end = format!("{subject} stopped failing");
-    Some((subject, Condition { begin, is_bad: true, end: Some(end) }))
+    Some((subject, Condition { begin, is_bad: true, end: Some(end), is_of_pbx }))
 }
 
 /// Groups and work have events of their own, which name the leader and the reason. Of the warnings only changes of members are events.
@@ -232,7 +254,10 @@ fn of_finding(Finding { kind, part, text, .. }: &Finding) -> Option<(String, Con
         return None;
     }
     let end = is_bad.then(|| format!("Ended: {text}"));
-    Some((format!("{} {}", kind.name(), part.name()), Condition { begin: text.clone(), is_bad, end }))
+    Some((
+        format!("{} {}", kind.name(), part.name()),
+        Condition { begin: text.clone(), is_bad, end, is_of_pbx: false },
+    ))
 }
 
 #[cfg(test)]
@@ -240,6 +265,7 @@ mod tests {
     use proto::v1::Health;
 
     use super::*;
+    use crate::health::WorkKind;
     use crate::metrics::Meters;
 
     #[test]
@@ -281,5 +307,19 @@ mod tests {
 
         let events: Vec<_> = recent.events.iter().map(|event| (&*event.text, event.is_bad)).collect();
         assert_eq!(events, [("Billing fails: refused", true), ("Billing stopped failing", false)]);
+    }
+
+    #[test]
+    fn many_failing_pbxs_displace_no_other_event() {
+        let (mut recent, mut known) = (Recent::default(), Conditions::new());
+        let failing =
+            |kind: WorkKind, name: String| kind.work(&name, crate::health::failing("refused".into()));
+        let mut all = vec![failing(WorkKind::Billing, String::new())];
+        all.extend((0..1_000).map(|number| failing(WorkKind::Pbx, format!("c{number}.test"))));
+
+        recent.compare(0, &mut known, all.iter().filter_map(of_work).collect());
+
+        let events = recent.all_events();
+        assert_eq!((events.len(), &*events[0].text), (1 + MAX_PBX_EVENTS, "Billing fails: refused"));
     }
 }

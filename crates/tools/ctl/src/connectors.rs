@@ -69,7 +69,7 @@ pub fn list(Connectors { connectors }: &Connectors) -> String {
         ("LAST DELIVERY", Align::Left),
         ("PROBLEM", Align::Left),
     ]);
-    for connector in connectors {
+    for connector in http_api::long_lists::ordered(connectors) {
         let ConnectorState { problem, waiting, last_delivery, last_error, health, .. } = &connector.state;
         let failure = health.last_error.as_ref().filter(|_| health.status == HealthStatus::Failing);
         let remark = problem.as_ref().or(failure).or(health.passed_over.first()).or(last_error.as_ref());
@@ -86,7 +86,7 @@ pub fn list(Connectors { connectors }: &Connectors) -> String {
             remark.cloned().unwrap_or_default(),
         ]);
     }
-    table.render()
+    super::view::opening_sum(connectors) + &table.render()
 }
 
 fn one(connector: &Connector) -> String {

@@ -131,6 +131,9 @@ enum Command {
         /// Print the settings whose default depends on the release that founded the cluster, with their origins, as a settings file
         #[arg(long, conflicts_with = "check")]
         settings: bool,
+        /// Show each PBX, connector and OpenID provider. Otherwise more than 20 of a kind are summed up, after the first that fail
+        #[arg(long, conflicts_with = "settings")]
+        all: bool,
     },
     /// Show a user's presence as watchers see it, with the PIDF document
     #[command(alias = "presences")]
@@ -449,7 +452,7 @@ pub fn run(args: Args, local: Option<LocalApi>) -> LocalBoxFuture<'static, ExitC
             let client = client.within_tenant(args.tenant.clone());
             if let Some(name) = &args.tenant {
                 let chosen = tenant::chosen(&client, name).await?;
-                if matches!(command, Command::Status { check: false, settings: false }) {
+                if matches!(command, Command::Status { check: false, settings: false, .. }) {
                     return tenant::status(&client, &chosen, &mut out).await;
                 }
             }
@@ -488,8 +491,10 @@ async fn perform(client: &Client, mut command: Command, out: &mut Output<'_>) ->
         *uri = names::address(client, std::mem::take(uri)).await?;
     }
     match command {
-        Command::Status { check: false, settings: false } => status::run(client, out).await,
-        Command::Status { check: true, .. } => status::check(client, out).await,
+        Command::Status { check: false, settings: false, all } => {
+            status::run(client, status::rows(all), out).await
+        }
+        Command::Status { check: true, all, .. } => status::check(client, status::rows(all), out).await,
         Command::Status { settings: true, .. } => status::settings(client, out).await,
         Command::Presence { uri, consistent } => out.answer(
             &client.call(routes::PRESENCE.at([&uri]).query(&PresenceQuery { consistent })).await?,
@@ -744,10 +749,11 @@ mod tests {
 
         let mut out = Output { writer: &mut Vec::new(), as_json: false };
 
-        let failure = perform(&client, Command::Status { check: false, settings: false }, &mut out)
-            .await
-            .unwrap_err()
-            .to_string();
+        let failure =
+            perform(&client, Command::Status { check: false, settings: false, all: false }, &mut out)
+                .await
+                .unwrap_err()
+                .to_string();
 
         assert!(failure.starts_with(&format!("no server answers at http://{closed}")), "{failure}");
         assert!(failure.contains("start that server") && !failure.contains('\n'), "{failure}");

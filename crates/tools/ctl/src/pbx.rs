@@ -7,6 +7,7 @@ use std::io::Write;
 use std::path::PathBuf;
 
 use http_api::json::{Pbx, PbxLinkState, PbxState, Pbxs};
+use http_api::long_lists::{self, ListExcerpt, RowChoice};
 use http_api::names::JSON;
 use http_api::routes;
 
@@ -16,6 +17,7 @@ use super::failure::Failure;
 use super::output::Output;
 use super::table::Align::{Left, Right};
 use super::table::{Table, printable, printable_lines};
+use super::view;
 
 #[derive(Debug, clap::Args)]
 #[command(args_conflicts_with_subcommands = true)]
@@ -95,20 +97,38 @@ async fn remove(client: &Client, domain: &str, out: &mut Output<'_>) -> Result<(
 }
 
 /// Adds the PBXs to the output of `status`. Without a token, and at an older release, there are none.
-pub async fn add_to_status(client: &Client, out: &mut dyn Write) -> Result<(), Failure> {
+pub async fn add_to_status(client: &Client, choice: RowChoice, out: &mut dyn Write) -> Result<(), Failure> {
     if client.has_token()
         && let Some(all) = client.call(routes::PBXS).await.ok().filter(|all| !all.pbxs.is_empty())
     {
-        writeln!(out, "\n{}", list(&all).trim_end())?;
+        writeln!(out, "\n{}", in_status(&all, choice).trim_end())?;
     }
     Ok(())
 }
 
-/// The reasons follow the table, in which they would be cut.
+fn in_status(Pbxs { pbxs }: &Pbxs, choice: RowChoice) -> String {
+    let ListExcerpt { rows, sums } = ListExcerpt::of(pbxs, choice);
+    if sums.is_empty() {
+        return table(&rows);
+    }
+    let problems = if rows.is_empty() { String::new() } else { table(&rows) + "\n" };
+    // The entry of a PBX has the states of its links, but not whether it answers the dispatchers.
+    format!(
+        "{problems}{}`vedette ctl tenant` also names the relayed PBXs that do not answer.",
+        view::sums(&sums)
+    )
+}
+
+/// Formats every PBX.
 pub fn list(Pbxs { pbxs }: &Pbxs) -> String {
     if pbxs.is_empty() {
         return "no PBXs".to_owned();
     }
+    view::opening_sum(pbxs) + &table(&long_lists::ordered(pbxs))
+}
+
+/// The reasons follow the table, in which they would be cut.
+fn table(pbxs: &[&Pbx]) -> String {
     let has_event_socket = pbxs.iter().any(|pbx| pbx.state.event_socket.is_some());
     let mut table = Table::new([
         ("PBX OF", Left),
@@ -120,7 +140,9 @@ pub fn list(Pbxs { pbxs }: &Pbxs) -> String {
         ("EXTENSIONS", Right),
     ]);
     let mut reasons = String::new();
-    for pbx @ Pbx { state: PbxState { defined_in, problem, sip, ami, event_socket, .. }, .. } in pbxs {
+    for pbx @ Pbx { state: PbxState { defined_in, problem, sip, ami, event_socket, .. }, .. } in
+        pbxs.iter().copied()
+    {
         let (link, control) =
             if event_socket.is_some() { (", event socket", event_socket) } else { (", AMI", ami) };
         let is_upstream = pbx.settings.contains_key("upstream");
@@ -170,5 +192,30 @@ acme.test  api   up        4       6  down           0
 
 acme.test, AMI: the PBX has closed the connection";
         assert_eq!(shown, expected);
+    }
+
+    #[test]
+    fn of_many_pbxs_the_status_has_those_that_are_down_and_the_list_begins_with_them() {
+        let pbx = |number: usize| {
+            let state = match number {
+                0 => json!({ "defined_in": "api", "problem": "suspended" }),
+                999 => json!({ "defined_in": "api", "ami": { "status": "down", "error": "refused" } }),
+                _ => json!({ "defined_in": "api", "ami": { "status": "up" } }),
+            };
+            json!({ "domain": format!("c{number}.test"), "state": state })
+        };
+        let all = Pbxs { pbxs: serde_json::from_value((0..1_000).map(pbx).collect()).unwrap() };
+        let domains = |text: &str| {
+            let words = text.lines().filter_map(|line| line.split(' ').next());
+            Vec::from_iter(words.filter(|word| word.ends_with(".test")).map(str::to_owned))
+        };
+
+        let status = in_status(&all, RowChoice::FirstProblems);
+        let list = list(&all);
+
+        assert_eq!(domains(&status), ["c999.test", "c0.test"]);
+        assert!(status.contains("c999.test, AMI: refused") && status.contains("998 up."), "{status}");
+        assert!(list.starts_with("1000 PBXs: 1 down, 1 unused, 998 up.\n"), "{list}");
+        assert_eq!((domains(&list).len(), &*domains(&list)[0]), (1_000, "c999.test"));
     }
 }

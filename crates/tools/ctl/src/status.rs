@@ -1,6 +1,7 @@
 //! `vedette ctl status`: the verdict, then the processes and totals, and last the positions in the logs.
 
 use http_api::json::{ClusterStatus, FoundingSetting, ManagerStatus, SeenProcess, SeenRole, Verdict};
+use http_api::long_lists::{ListExcerpt, RowChoice};
 use http_api::routes;
 
 use crate::client::Client;
@@ -14,22 +15,27 @@ use crate::{group, pbx, view};
 const LABEL: usize = "warning: ".len();
 const NO_VERDICT: &str = "the API server is too old to send a verdict: use the `vedette ctl` of its release";
 
-pub async fn run(client: &Client, out: &mut Output<'_>) -> Result<(), Failure> {
+/// Returns the meaning of the flag `--all`.
+pub fn rows(wants_all: bool) -> RowChoice {
+    if wants_all { RowChoice::All } else { RowChoice::FirstProblems }
+}
+
+pub async fn run(client: &Client, choice: RowChoice, out: &mut Output<'_>) -> Result<(), Failure> {
     let cluster: ClusterStatus = client.call(routes::STATUS).await?;
-    out.answer(&cluster, text)?;
+    out.answer(&cluster, |cluster| text(cluster, choice))?;
     if !out.as_json {
-        pbx::add_to_status(client, out.writer).await?;
+        pbx::add_to_status(client, choice, out.writer).await?;
         write!(out.writer, "{}", printable_lines(&view::positions(&cluster)))?;
     }
     Ok(())
 }
 
 /// Prints only the verdict, and fails unless the cluster is well.
-pub async fn check(client: &Client, out: &mut Output<'_>) -> Result<(), Failure> {
+pub async fn check(client: &Client, choice: RowChoice, out: &mut Output<'_>) -> Result<(), Failure> {
     let verdict = client.call(routes::STATUS).await?.verdict;
     let verdict = verdict.ok_or_else(|| Failure::NotDone(NO_VERDICT.to_owned()))?;
     // A reader that ends early must not turn the exit status into a success.
-    let printed = out.answer(&verdict, verdict_text);
+    let printed = out.answer(&verdict, |verdict| verdict_text(verdict, choice));
     if verdict.is_well { printed } else { Err(Failure::NotDone("the cluster is not well".to_owned())) }
 }
 
@@ -87,22 +93,23 @@ fn settings_file(settings: &[FoundingSetting]) -> String {
 }
 
 /// Formats the status without the PBXs and the positions.
-pub fn text(cluster: &ClusterStatus) -> String {
-    let managers = view::status(cluster, group::changes(cluster).into_iter());
+pub fn text(cluster: &ClusterStatus, choice: RowChoice) -> String {
+    let managers = view::status(cluster, choice, group::changes(cluster).into_iter());
     let Some(verdict) = &cluster.verdict else { return format!("{NO_VERDICT}\n\n{managers}") };
-    format!("{}\n{}{managers}", verdict_text(verdict), processes(&verdict.processes))
+    format!("{}\n{}{managers}", verdict_text(verdict, choice), processes(&verdict.processes))
 }
 
 /// Findings in a row that have the same remedy show it once.
-pub fn verdict_text(verdict: &Verdict) -> String {
+fn verdict_text(verdict: &Verdict, choice: RowChoice) -> String {
     let mut text = format!("{}\n{}\n", verdict.headline(), verdict.tolerance());
-    for alike in verdict.findings.chunk_by(|one, other| one.remedy == other.remedy) {
+    let findings = ListExcerpt::of(&verdict.findings, choice);
+    for alike in findings.rows.chunk_by(|one, other| one.remedy == other.remedy) {
         for finding in alike {
             text += &wrapped(&format!("{}:", finding.severity), &finding.text);
         }
         text += &wrapped("", &alike[0].remedy);
     }
-    text
+    text + &view::sums(&findings.sums)
 }
 
 pub fn wrapped(label: &str, text: &str) -> String {
@@ -149,6 +156,8 @@ fn processes(all: &[SeenProcess]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]
@@ -158,5 +167,40 @@ mod tests {
 
         assert!(why_no_settings(&[manager(false), manager(false)]).contains("no manager answers"));
         assert!(why_no_settings(&[manager(false), manager(true)]).contains("operator's token"));
+    }
+
+    #[test]
+    fn the_status_of_a_provider_is_short_and_names_the_failing_pbxs() {
+        let work = |number: usize| {
+            let status = if number < 500 { "ok" } else { "failing" };
+            json!({ "kind": "pbx", "name": format!("c{number}.test"), "is_of_tenant": false, "health": { "status": status } })
+        };
+        let finding = |number: usize| {
+            let name = format!("pbx c{number}.test");
+            json!({ "kind": "work_failing", "severity": "fault", "part": "work", "name": name, "text": name, "remedy": "Look." })
+        };
+        let verdict = json!({
+            "is_well": false,
+            "phones_served": "yes",
+            "can_fail": { "managers": 0, "zones": 0, "sites": 0, "dispatchers": 0 },
+            "findings": Vec::from_iter((500..1_000).map(finding)),
+            "processes": [],
+        });
+        let cluster = ClusterStatus {
+            work: serde_json::from_value((0..1_000).map(work).collect()).unwrap(),
+            verdict: serde_json::from_value(verdict).unwrap(),
+            ..ClusterStatus::default()
+        };
+
+        let short = text(&cluster, RowChoice::FirstProblems);
+        let whole = text(&cluster, RowChoice::All);
+
+        assert!(short.lines().count() < 40 && !short.contains("c0.test"), "{short}");
+        for part in
+            ["pbx c500.test  failing", "500 findings about PBXs.", "1000 PBXs: 500 failing, 500 ok.", "--all"]
+        {
+            assert!(short.contains(part), "{part}: {short}");
+        }
+        assert_eq!(whole.matches("pbx c").count(), 1_500);
     }
 }

@@ -6,6 +6,7 @@ use std::io::{self, Cursor, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
 use http_api::json::{SupportArchive, SupportPart, SupportProcess};
+use http_api::long_lists::RowChoice;
 use http_api::routes;
 use jiff::Timestamp;
 use serde::Serialize;
@@ -93,7 +94,8 @@ fn zipped(archive: &SupportArchive, now: Timestamp) -> io::Result<Vec<u8>> {
         zip.start_file(format!("vedette-support/{name}"), SimpleFileOptions::default())?;
         zip.write_all(text.as_bytes())
     };
-    add("status.txt", &(status::text(&archive.status) + &crate::view::positions(&archive.status)))?;
+    let summary = status::text(&archive.status, RowChoice::FirstProblems);
+    add("status.txt", &(summary + &crate::view::positions(&archive.status)))?;
     add("status.json", &serde_json::to_string_pretty(&archive.status)?)?;
     let mut index = format!("Taken at {now:.0}.\n{}", missing_lines(&archive.missing));
     let mut folders = BTreeSet::new();

@@ -7,7 +7,7 @@ use http_api::json::{
     DefinedIn, SetTenant, Tenant, TenantFinding, TenantIssuer, TenantState, Tenants, UsageReport,
 };
 use http_api::query::{AuditQuery, TableFormat, TenantRemovalQuery, TenantsQuery, UsageQuery};
-use http_api::routes;
+use http_api::{long_lists, routes};
 
 use super::client::Client;
 use super::failure::Failure;
@@ -16,7 +16,7 @@ use super::status::wrapped;
 use super::table::Align::{Left, Right, Whole};
 use super::table::{Table, printable};
 use super::terminal::confirm;
-use super::view::{fields, or_dash};
+use super::view::{fields, opening_sum, or_dash};
 use super::{list_flag, names, path_flag, secret};
 
 /// How often, and after which pause, `remove` looks whether the tenant is gone.
@@ -316,7 +316,37 @@ fn find<'t>(Tenants { tenants }: &'t Tenants, name: &str) -> Result<&'t Tenant, 
     })
 }
 
+/// The findings are outside the table, in which they would be cut. The table already shows a suspension.
 fn list(Tenants { tenants }: &Tenants) -> String {
+    let rows = long_lists::ordered(tenants);
+    let line =
+        |subject: &str, finding: &TenantFinding| printable(&format!("{subject}: {}", finding.text)) + "\n";
+    let mut problems = String::new();
+    if !long_lists::is_long(tenants) {
+        for tenant in tenants.iter().filter(|tenant| tenant.state == TenantState::Active) {
+            if let Some(finding) = tenant.findings.iter().flatten().next() {
+                problems += &line(&format!("tenant {}", tenant.name), finding);
+            }
+        }
+        return table(&rows) + &problems;
+    }
+    // An outage has one line. A line for each tenant would bury the tenants that have a problem of their own.
+    let mut findings = tenants.iter().flat_map(|tenant| tenant.findings.iter().flatten());
+    if let Some(outage) = findings.find(|finding| finding.is_of_all_tenants()) {
+        problems += &line("all tenants", outage);
+    }
+    for tenant in &rows {
+        if let Some(finding) = tenant.own_problem() {
+            problems += &line(&format!("tenant {}", tenant.name), finding);
+        }
+    }
+    if !problems.is_empty() {
+        problems.push('\n');
+    }
+    opening_sum(tenants) + &problems + &table(&rows)
+}
+
+fn table(tenants: &[&Tenant]) -> String {
     let mut table = Table::new([
         ("TENANT", Left),
         ("DOMAINS", Left),
@@ -336,15 +366,7 @@ fn list(Tenants { tenants }: &Tenants) -> String {
             or_dash(tenant.state.to_string()),
         ]);
     }
-    let mut text = table.render();
-    // The findings follow the table, in which they would be cut. The table already shows a suspension.
-    for tenant in tenants.iter().filter(|tenant| tenant.state == TenantState::Active) {
-        if let Some(finding) = tenant.findings.iter().flatten().next() {
-            text += &printable(&format!("tenant {}: {}", tenant.name, finding.text));
-            text.push('\n');
-        }
-    }
-    text
+    table.render()
 }
 
 /// Returns where a tenant has come from. The accounts file counts as billing, as in the status.
@@ -436,6 +458,30 @@ mod tests {
         assert!(
             list(&Tenants { tenants: vec![failing] }).ends_with("\ntenant acme: The PBX does not answer.\n")
         );
+    }
+
+    #[test]
+    fn a_long_list_begins_with_its_problems_and_names_an_outage_once() {
+        let finding = |kind: &str, text: &str| TenantFinding {
+            kind: kind.into(),
+            domain: String::new(),
+            text: text.into(),
+            remedy: String::new(),
+        };
+        let tenant = |number: usize| Tenant {
+            name: format!("c{number}"),
+            state: TenantState::Active,
+            findings: Some(vec![finding("delivery_failing", "An outage.")]),
+            ..Tenant::default()
+        };
+        let mut tenants = Vec::from_iter((0..600).map(tenant));
+        tenants[599].findings.get_or_insert_default().push(finding("people_limit", "It is full."));
+
+        let text = list(&Tenants { tenants });
+
+        let opening = "600 tenants: 1 people_limit, 599 active.\n\nall tenants: An outage.\ntenant c599: It is full.\n\nTENANT";
+        assert!(text.starts_with(opening), "{text}");
+        assert_eq!(text.matches("\nc").count(), 600);
     }
 
     #[tokio::test]

@@ -8,16 +8,17 @@ use http_api::json::{
     ClusterStatus, GroupCounts, History, ManagerStatus, Member, MemberSupport, NodeStatus, PresentityState,
     SeenCall, SetSource, Source, SourceChanged, Sources, UpgradeStatus, VerdictFinding, Watchers,
 };
+use http_api::long_lists::{self, ListExcerpt, ListRow, RowChoice};
 
 use super::table::Align::{Left, Right, Whole};
 use super::table::{Table, WIDTH, cut, printable, printable_lines};
 
 /// Formats the managers, the totals and the work in the background. `remarks` follow the summary.
-pub fn status(cluster: &ClusterStatus, remarks: impl Iterator<Item = String>) -> String {
+pub fn status(cluster: &ClusterStatus, choice: RowChoice, remarks: impl Iterator<Item = String>) -> String {
     let summary: Vec<_> = [summary(cluster)].into_iter().chain(totals(cluster)).chain(remarks).collect();
     let mut text = format!("{}\n\n{}", summary.join("\n"), members(cluster));
     if !cluster.work.is_empty() {
-        text += &format!("\n{}", work(&cluster.work));
+        text += &format!("\n{}", work(&cluster.work, choice));
     }
     for manager in &cluster.managers {
         if let Some(error) = &manager.error {
@@ -261,13 +262,27 @@ pub fn time(now: SystemTime) -> String {
     format!("{:02}:{:02}:{:02}Z", seconds / 3600 % 24, seconds / 60 % 60, seconds % 60)
 }
 
-fn work(all: &[http_api::json::Work]) -> String {
+/// Formats the first lines of a command that lists every row; empty for a short list.
+pub fn opening_sum(list: &[impl ListRow]) -> String {
+    if !long_lists::is_long(list) {
+        return String::new();
+    }
+    format!("{}\n\n", printable(&long_lists::sum(list)))
+}
+
+/// Formats the sums that follow an excerpt.
+pub fn sums(sums: &[String]) -> String {
+    sums.iter().map(|sum| format!("{} `--all` shows each.\n", printable(sum))).collect()
+}
+
+fn work(all: &[http_api::json::Work], choice: RowChoice) -> String {
+    let excerpt = ListExcerpt::of(all, choice);
     let mut table = Table::new([("WORK", Left), ("STATE", Whole), ("LAST SUCCESS", Whole), ("REMARK", Left)]);
-    for work in all {
+    for work in excerpt.rows {
         let last_success = work.health.last_success.clone().unwrap_or_else(|| "never".to_owned());
         table.row([work.title(), work.health.status.to_string(), last_success, work.remark()]);
     }
-    table.render()
+    table.render() + &sums(&excerpt.sums)
 }
 
 fn summary(cluster: &ClusterStatus) -> String {

@@ -88,6 +88,7 @@ impl Editor for ConnectorsEditor {
         let sections = kind_of(&settings).map(|(_, title, table)| Section::of(title, table, &settings));
         let sections = sections.filter(|_| form.secret.is_empty()).into_iter().collect();
         let edited = visit.query.get("name");
+        let connectors = http_api::long_lists::ordered(&connectors).into_iter().cloned().collect();
         answer(form, |form| ConnectorsPage {
             frame: visit.visitor.frame(),
             form,

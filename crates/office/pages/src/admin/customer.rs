@@ -10,7 +10,7 @@ use api::tenant_health::HealthReport;
 use askama::Template;
 use http_api::json::{self, DefinedIn, TenantState};
 use proto::v1;
-use verdict::{TenantFinding, TenantFindingKind};
+use verdict::TenantFindingKind;
 
 use super::form::{Form, answer};
 use super::{Visit, audit, link};
@@ -93,8 +93,8 @@ pub async fn usage(visit: Visit) -> Answer {
 }
 
 /// Returns the mark of a customer in the list.
-pub fn mark(finding: &TenantFinding) -> &'static str {
-    match finding.kind {
+pub fn mark(kind: TenantFindingKind) -> &'static str {
+    match kind {
         // The list has a column for the state.
         TenantFindingKind::Suspended => "",
         TenantFindingKind::PbxFailing => "Phone system fails",
@@ -103,6 +103,7 @@ pub fn mark(finding: &TenantFinding) -> &'static str {
         TenantFindingKind::ConnectorFailing => "Connector fails",
         TenantFindingKind::PeopleLimit => "At the limit of people",
         TenantFindingKind::OpenQuestions => "Questions are open",
+        TenantFindingKind::PbxUnknown => "Phone system unknown",
     }
 }
 

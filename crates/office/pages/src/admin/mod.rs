@@ -59,6 +59,8 @@ use super::visitor::{Answer, Fields, Refusal, Visitor, see_other};
 
 /// The longest form with a list or a rule, in bytes. A form escapes most punctuation as three bytes.
 const MAX_LONG_FORM: usize = 2 * DocumentKind::List.max_bytes();
+/// The most domains or tenants in a select box. With more the name is typed, so that a page does not grow with the customers.
+const MAX_OPTIONS: usize = 100;
 
 pub(super) fn routes() -> Router<Arc<Pages>> {
     Router::new()

@@ -8,7 +8,9 @@ use api::rest::input::whole;
 use api::tenant_health::HealthReport;
 use askama::Template;
 use http_api::json::{self, TenantState};
+use http_api::long_lists;
 use proto::{Precondition, v1};
+use verdict::TenantFindingKind;
 
 use super::form::{Done, Form, Outcome, answer};
 use super::{Editor, Visit, customer, link, missing, taken, texts};
@@ -17,8 +19,8 @@ use crate::visitor::{Answer, Fields, explained};
 
 const COMPANY: &str = "/admin/tenant";
 const CUSTOMERS: &str = "/operator/customers";
-/// The tenants that the list shows.
-const MAX_TENANTS: usize = 500;
+/// The tenants on one page of the list.
+const PAGE: usize = 100;
 
 /// `name` in the query is the tenant. Without it the page lists the tenants, unless an administrator has only one.
 pub struct TenantEditor;
@@ -30,9 +32,18 @@ struct TenantsPage<'a> {
     form: Form,
     is_operator: bool,
     search: &'a str,
+    is_long: bool,
+    /// All tenants, whatever the search.
+    total: usize,
+    sums: Vec<(&'static str, usize, String)>,
     /// Each with the query of its page, and with what fails.
     tenants: Vec<(json::Tenant, String, Vec<&'static str>)>,
-    left_out: usize,
+    /// The number of the first row, from 1, among the `count` tenants that the search finds.
+    first: usize,
+    count: usize,
+    /// The queries of the neighbouring pages; empty if there is no such page.
+    previous: String,
+    next: String,
     /// Why the health of the PBXs is unknown; empty if it was read.
     pbx_problem: String,
 }
@@ -119,38 +130,71 @@ async fn list(visit: &Visit, form: Form, all: Vec<v1::ShownTenant>) -> Answer {
     let report = HealthReport::read(visit.service(), &for_all_tenants(visit)).await;
     let pbx_problem = report.as_ref().err().map(|error| explained(error).1).unwrap_or_default();
     let healths = report.map(|report| report.healths).unwrap_or_default();
-    let with_marks = |shown: v1::ShownTenant| {
-        // Show all marks, because an outage of the service would otherwise hide the customer's own faults.
-        let mut marks: Vec<_> =
-            healths.of(&shown).iter().map(customer::mark).filter(|mark| !mark.is_empty()).collect();
-        marks.dedup();
-        (json::Tenant::from(shown), marks)
+    let with_findings = |shown: v1::ShownTenant| {
+        let findings = healths.of(&shown).into_iter().map(Into::into).collect();
+        json::Tenant { findings: Some(findings), ..shown.into() }
     };
-    let mut all: Vec<_> = all.into_iter().map(with_marks).collect();
+    let all: Vec<_> = all.into_iter().map(with_findings).collect();
+    let is_long = long_lists::is_long(&all);
     let search = visit.query.get("search");
     let word = search.to_lowercase();
-    all.retain(|(tenant, _)| {
-        tenant.domains.iter().chain([&tenant.name]).any(|text| text.to_lowercase().contains(&word))
+    let mut found = long_lists::ordered(&all);
+    found.retain(|tenant| {
+        let mut names = tenant.domains.iter().chain([&tenant.name]);
+        names.any(|name| name.to_lowercase().contains(&word)) || marks(tenant).contains(&search)
     });
-    let left_out = all.len().saturating_sub(MAX_TENANTS);
-    let with_query = |(tenant, marks): (json::Tenant, _)| {
-        let query = link(
-            "",
-            &[("name", &tenant.name), ("domain", tenant.domains.first().map_or("", String::as_str))],
-        );
-        (tenant, query, marks)
-    };
-    let tenants = all.into_iter().take(MAX_TENANTS).map(with_query).collect();
-    let is_operator = visit.is_operator();
+
+    let offset = visit.query.get("offset").parse().ok().filter(|offset| *offset < found.len()).unwrap_or(0);
+    let page_at = |offset: usize| link("", &[("search", search), ("offset", &offset.to_string())]);
+    let next = Some(offset + PAGE).filter(|next| *next < found.len());
+    let previous = (offset > 0).then(|| offset.saturating_sub(PAGE));
+    let mut tenants = Vec::new();
+    for &tenant in found.iter().skip(offset).take(PAGE) {
+        let domain = tenant.domains.first().map_or("", String::as_str);
+        tenants.push((
+            tenant.clone(),
+            link("", &[("name", &tenant.name), ("domain", domain)]),
+            marks(tenant),
+        ));
+    }
     answer(form, |form| TenantsPage {
         frame: visit.visitor.frame(),
         form,
-        is_operator,
+        is_operator: visit.is_operator(),
         search,
+        is_long,
+        total: all.len(),
+        sums: sums(&all),
         tenants,
-        left_out,
+        first: offset + 1,
+        count: found.len(),
+        previous: previous.map(page_at).unwrap_or_default(),
+        next: next.map(page_at).unwrap_or_default(),
         pbx_problem,
     })
+}
+
+/// Returns all marks of a tenant, because an outage of the service would otherwise hide the tenant's own faults.
+fn marks(tenant: &json::Tenant) -> Vec<&'static str> {
+    let kinds = TenantFindingKind::ALL.into_iter().filter(|kind| has_finding(tenant, *kind));
+    kinds.map(customer::mark).filter(|mark| !mark.is_empty()).collect()
+}
+
+/// Returns each mark that a tenant has, with the number of such tenants and the query that finds them.
+fn sums(all: &[json::Tenant]) -> Vec<(&'static str, usize, String)> {
+    let mut sums = Vec::new();
+    for kind in TenantFindingKind::ALL {
+        let mark = customer::mark(kind);
+        let count = all.iter().filter(|tenant| has_finding(tenant, kind)).count();
+        if count > 0 && !mark.is_empty() {
+            sums.push((mark, count, link("", &[("search", mark)])));
+        }
+    }
+    sums
+}
+
+fn has_finding(tenant: &json::Tenant, kind: TenantFindingKind) -> bool {
+    tenant.findings.iter().flatten().any(|finding| finding.kind == kind.name())
 }
 
 /// Returns a stored pattern such as `_00!` as people write it: `00*`.

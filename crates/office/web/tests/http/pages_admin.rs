@@ -335,6 +335,35 @@ async fn a_new_webhook_gets_a_secret_and_its_failure_marks_the_customer() {
 }
 
 #[tokio::test]
+async fn with_many_customers_the_list_begins_with_a_problem_and_no_page_lists_all() {
+    let (_manager, api) = Api::with_setup(Setup::without_billing()).await;
+    for number in 100..=200 {
+        let tenant = json!({ "domains": [format!("c{number}.test")], "max_people": 1 });
+        api.operate(Method::PATCH, &format!("/v1/tenants/c{number}"), tenant).await;
+    }
+    api.operate(Method::POST, "/v1/people", json!({ "address": "10@c200.test" })).await;
+    let mut browser = Browser::new(&api);
+    browser.log_in_with(TOKEN).await;
+    let customers = |html: &str| {
+        let rows = html.split("href=\"?name=").skip(1);
+        Vec::from_iter(rows.filter_map(|row| row.split('&').next()).map(str::to_owned))
+    };
+    let page = "/operator/customers";
+
+    let first = customers(&browser.text(page).await);
+    let next = link(&mut browser, page, "Next").await;
+    let marked = link(&mut browser, page, "At the limit of people: 1").await;
+
+    assert_eq!((first.len(), &*first[0], &*first[1]), (100, "c200", "c100"));
+    assert_eq!(customers(&browser.text(&format!("{page}{next}")).await)[0], "c199");
+    assert_eq!(customers(&browser.text(&format!("{page}{marked}")).await), ["c200"]);
+    assert_eq!(customers(&browser.text(&format!("{page}?search=C199")).await), ["c199"]);
+    for page in ["/rules?domain=c100.test", "/import?domain=c100.test", "/tokens?for=screen"] {
+        assert!(!html_of(&mut browser, page).await.contains("c150"), "{page}");
+    }
+}
+
+#[tokio::test]
 async fn the_wallboard_of_an_operator_stays_with_its_customer() {
     let (_manager, api) = Api::with_setup(Setup::without_billing()).await;
     api.operate(Method::PATCH, "/v1/tenants/acme", json!({ "domains": ["a.test"] })).await;

@@ -104,7 +104,10 @@ fn an_upgrade_promises_nothing_about_a_silent_manager_or_a_skipped_release() {
 
 #[test]
 fn a_status_without_a_verdict_says_so_and_shows_the_managers() {
-    let text = crate::status::text(&ClusterStatus { managers: vec![up(1, "leader")], ..Default::default() });
+    let text = crate::status::text(
+        &ClusterStatus { managers: vec![up(1, "leader")], ..Default::default() },
+        RowChoice::FirstProblems,
+    );
 
     assert!(text.starts_with("the API server is too old") && text.contains("\nm1 "), "{text}");
 }
@@ -324,7 +327,11 @@ fn the_choice_available_is_answered_with_the_status_that_results() {
 }
 
 fn status(cluster: &ClusterStatus) -> String {
-    format!("{}\n{}", crate::status::text(&judged(cluster)).trim_end(), positions(cluster))
+    format!(
+        "{}\n{}",
+        crate::status::text(&judged(cluster), RowChoice::FirstProblems).trim_end(),
+        positions(cluster)
+    )
 }
 
 fn alice() -> PresentityState {
