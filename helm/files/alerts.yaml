@@ -192,13 +192,27 @@ groups:
         annotations:
           summary: "{{ $labels.pod }} has reached a limit ({{ $labels.limit }}) and refused requests"
           runbook_url: docs/monitoring.md#vedettelimitreached
+      - record: namespace:vedette_pbxs_down:many
+        # The PBXs that are down, if they are more than 20 and more than a tenth of all. They then have one alert in place of one each.
+        expr: |
+          max by (namespace) (sum by (namespace, pod, kind) (vedette_work_failing{kind="pbx"}) or vedette_dispatcher_pbxs_silent)
+          > clamp_min(max by (namespace) (vedette_pbx_configured) / 10, 20)
+      - alert: VedetteManyPbxsDown
+        expr: namespace:vedette_pbxs_down:many
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "PBXs in {{ $labels.namespace }} that are not reached: at least {{ $value }}; look for a cause that they have in common"
+          runbook_url: docs/monitoring.md#vedettemanypbxsdown
       - alert: VedettePbxDown
         # A PBX whose settings cannot be used has no links.
         expr: |
-          sum by (namespace, pbx, link) (vedette_pbx_down) > 0
-          or on (namespace, pbx) sum by (namespace, pbx, link) (
-            label_replace(label_replace(vedette_work_failing{kind="pbx"}, "pbx", "$1", "name", "(.+)"), "link", "settings", "", "")
-          ) > 0
+          (
+            sum by (namespace, pbx, link) (vedette_pbx_down) > 0
+            or on (namespace, pbx) sum by (namespace, pbx, link) (
+              label_replace(label_replace(vedette_work_failing{kind="pbx"}, "pbx", "$1", "name", "(.+)"), "link", "settings", "", "")
+            ) > 0
+          ) unless on (namespace) namespace:vedette_pbxs_down:many
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -212,7 +226,9 @@ groups:
           summary: "Dispatchers in {{ $labels.namespace }} that get no answer from the upstream ({{ $labels.upstream }}): {{ $value }}; its calls get 504"
           runbook_url: docs/monitoring.md#vedetteupstreamdown
       - alert: VedetteUpstreamDown
-        expr: count by (namespace, upstream) (vedette_dispatcher_upstreams_live{upstream!~"default|[0-9]+"} == 0)
+        expr: |
+          count by (namespace, upstream) (vedette_dispatcher_upstreams_live{upstream!~"default|[0-9]+"} == 0)
+          unless on (namespace) namespace:vedette_pbxs_down:many
         for: 1m
         labels: {severity: warning}
         annotations:

@@ -1,5 +1,7 @@
 //! The metrics of a dispatcher. Counters are registered once, so that counting a message is one atomic addition.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use metrics::{Counter, Gauge, counter, gauge};
 use proxy::oversize::OversizePolicy;
 use proxy::throttle::Excess;
@@ -58,6 +60,8 @@ metric_list! {
         "1 while the upstream answers, 0 while it does not and its requests are answered with 504.";
     gauge UPSTREAMS_LIVE = "vedette_dispatcher_upstreams_live"
         "The same for each `upstream`: default, its number in dispatcher.upstreams from 1, or a domain of its PBX.";
+    gauge SILENT_PBXS = "vedette_dispatcher_pbxs_silent"
+        "PBXs with an entry that are upstreams and do not answer this dispatcher.";
     counter UPSTREAM_REQUESTS = "vedette_dispatcher_upstream_requests_total"
         "New requests of phones, by the `upstream` they went to.";
     counter BYPASSING = "vedette_dispatcher_registrations_bypassing_total"
@@ -112,6 +116,8 @@ pub struct UpstreamMetrics {
     pub requests: Counter,
     pub bypassing: Counter,
     live: Vec<Gauge>,
+    /// Only for the PBX of an entry: whether it counts in [`SILENT_PBXS`].
+    is_silent_pbx: Option<AtomicBool>,
 }
 
 impl UpstreamMetrics {
@@ -123,11 +129,22 @@ impl UpstreamMetrics {
             requests: counter!(UPSTREAM_REQUESTS, &label),
             bypassing: counter!(BYPASSING, &label),
             live: of_default.into_iter().chain([gauge!(UPSTREAMS_LIVE, &label)]).collect(),
+            is_silent_pbx: None,
         }
+    }
+
+    pub fn of_pbx(domain: String) -> UpstreamMetrics {
+        gauge!(SILENT_PBXS).increment(0.0);
+        let metrics = UpstreamMetrics::registered(Some(domain));
+        UpstreamMetrics { is_silent_pbx: Some(AtomicBool::new(false)), ..metrics }
     }
 
     pub fn set_live(&self, live: bool) {
         self.live.iter().for_each(|gauge| gauge.set(f64::from(u8::from(live))));
+        if let Some(is_silent) = &self.is_silent_pbx {
+            let was_silent = is_silent.swap(!live, Ordering::Relaxed);
+            gauge!(SILENT_PBXS).increment(f64::from(!live) - f64::from(was_silent));
+        }
     }
 }
 

@@ -89,11 +89,11 @@ impl UpstreamLinks {
 
 impl UpstreamLink {
     pub fn new(config: UpstreamConfig, origin: UpstreamOrigin) -> UpstreamLink {
-        let metrics = UpstreamMetrics::registered(match &origin {
-            UpstreamOrigin::Default => None,
-            UpstreamOrigin::Listed(number) => Some(number.to_string()),
-            UpstreamOrigin::Pbx(domain) => Some(domain.clone()),
-        });
+        let metrics = match &origin {
+            UpstreamOrigin::Default => UpstreamMetrics::registered(None),
+            UpstreamOrigin::Listed(number) => UpstreamMetrics::registered(Some(number.to_string())),
+            UpstreamOrigin::Pbx(domain) => UpstreamMetrics::of_pbx(domain.clone()),
+        };
         metrics.set_live(true);
         UpstreamLink { config, origin, metrics }
     }

@@ -123,6 +123,7 @@ impl Process {
             token_domains: running.domains_of_tokens(),
             roles: self.roles,
             level: self.telemetry.level,
+            pbx_sums: self.telemetry.pbx_sums,
             report: self.report,
         };
         reloader.start(self.triggers);

@@ -23,6 +23,7 @@ use crate::metrics::{AWAITING_RESTART, RELOADS, SETTINGS_REFUSED};
 use crate::own_upstreams::warn_of_own_upstreams;
 use crate::support::ReportSources;
 use crate::telemetry::LogLevel;
+use crate::telemetry::pbx_sums::PbxSums;
 
 pub struct Reloader {
     pub running: Settings,
@@ -32,6 +33,7 @@ pub struct Reloader {
     pub token_domains: Vec<Vec<String>>,
     pub roles: ReloadedRoles,
     pub level: LogLevel,
+    pub pbx_sums: PbxSums,
     pub report: Arc<ReportSources>,
 }
 
@@ -108,6 +110,7 @@ impl Reloader {
         if !reloaded.is_empty() {
             self.roles.apply(&next)?;
             self.level.set(&next.log);
+            self.pbx_sums.set(next.http.sum_pbx_metrics);
         }
         for warning in next.warnings.iter().filter(|warning| !self.running.warnings.contains(warning)) {
             warn!(message = warning.as_str());
@@ -153,6 +156,7 @@ impl ReloadPlan {
         next.dispatcher.proxy_protocol = newer.dispatcher.proxy_protocol;
         next.http.trusted_proxies = newer.http.trusted_proxies;
         next.http.rate = newer.http.rate;
+        next.http.sum_pbx_metrics = newer.http.sum_pbx_metrics;
         Ok(plan)
     }
 }
@@ -324,6 +328,7 @@ mod tests {
                 "queue",
                 "rate",
                 "stale_seconds",
+                "sum_pbx_metrics",
                 "trusted_peers",
                 "trusted_proxies",
                 "upstream",

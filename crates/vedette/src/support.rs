@@ -17,7 +17,7 @@ use web::health::RenderMetrics;
 
 use crate::build_info;
 use crate::config::Listing;
-use crate::telemetry::{RecentLog, Telemetry};
+use crate::telemetry::{RecentLog, Telemetry, pbx_sums};
 
 /// For the settings and for the metrics. Together with the log a report stays below the 4 MiB of a gRPC message.
 const MAX_TEXT_BYTES: usize = 1 << 20;
@@ -69,7 +69,7 @@ impl ReportSources {
             version: build_info::VERSION.to_owned(),
             commit: build_info::COMMIT.to_owned(),
             settings: shortened(&settings),
-            metrics: shortened(&(self.metrics)()),
+            metrics: fitting_metrics(&(self.metrics)()),
             log: self.log.text(),
         }
     }
@@ -107,6 +107,14 @@ async fn attach(manager: &str, internal_tls: &InternalTls, reporter: &SupportRep
     Ok(())
 }
 
+/// The series of many PBXs would fill the limit, and the cut would take the metrics of the service itself.
+fn fitting_metrics(page: &str) -> String {
+    if page.len() <= MAX_TEXT_BYTES {
+        return page.to_owned();
+    }
+    shortened(&format!("# The series of each PBX are summed.\n{}", pbx_sums::summed(page)))
+}
+
 fn shortened(text: &str) -> String {
     let mut kept = String::new();
     for line in text.split_inclusive('\n') {
@@ -116,4 +124,19 @@ fn shortened(text: &str) -> String {
         kept += line;
     }
     kept
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_series_of_many_pbxs_displace_no_other_metric() {
+        let series = |number| format!("vedette_pbx_down{{pbx=\"c{number}.test\",link=\"ami\"}} 1\n");
+        let page = String::from_iter((0..30_000).map(series)) + "\nvedette_verdict_well 1\n";
+
+        let text = fitting_metrics(&page);
+
+        assert!(text.ends_with("link=\"ami\"} 30000\n\nvedette_verdict_well 1\n"), "{text}");
+    }
 }

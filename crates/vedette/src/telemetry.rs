@@ -2,6 +2,7 @@
 
 mod json;
 mod output;
+pub mod pbx_sums;
 mod recent;
 
 use std::io::IsTerminal;
@@ -10,6 +11,7 @@ use std::time::Duration;
 
 use json::Json;
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
+use pbx_sums::PbxSums;
 pub use recent::RecentLog;
 use tokio::time::MissedTickBehavior;
 use tracing::{error, warn};
@@ -44,6 +46,7 @@ static IS_JSON: OnceLock<bool> = OnceLock::new();
 /// The log and the metrics of a running process.
 pub struct Telemetry {
     pub metrics: RenderMetrics,
+    pub pbx_sums: PbxSums,
     pub level: LogLevel,
     pub recent: RecentLog,
 }
@@ -85,8 +88,11 @@ pub fn start(default: &'static str, settings: &mut Settings) -> anyhow::Result<T
     describe_metrics();
     metrics::start();
     runtime::spawn(keep_up(handle.clone(), UPKEEP));
-    let render = move || without_ended_series(&handle.render()) + &metrics::process();
-    Ok(Telemetry { metrics: Arc::new(render), level, recent })
+    let pbx_sums = PbxSums::default();
+    pbx_sums.set(settings.http.sum_pbx_metrics);
+    let sums = pbx_sums.clone();
+    let render = move || sums.apply(without_ended_series(&handle.render())) + &metrics::process();
+    Ok(Telemetry { metrics: Arc::new(render), pbx_sums, level, recent })
 }
 
 /// The recorder cannot remove a series, so a gauge that has stopped to apply is set to NaN.

@@ -123,6 +123,33 @@ tests:
               summary: The PBX of acme.example is not reached (sip); its lamps are dark
               runbook_url: docs/monitoring.md#vedettepbxdown
 
+  - name: a few of many PBXs fire each, also as a sum, and more than a tenth fire once
+    interval: 1m
+    input_series:
+      - {series: 'vedette_pbx_configured{namespace="sip", pod="m"}', values: 1000x9}
+      - {series: 'vedette_work_failing{namespace="sip", pod="m", kind="pbx", name="(operator)"}', values: 100x3 101x2 0x2}
+      - {series: 'vedette_pbx_down{namespace="sip", pod="m", pbx="(operator)", link="ami"}', values: 100x3 101x2 0x2}
+      - {series: 'vedette_dispatcher_pbxs_silent{namespace="sip", pod="d"}', values: 1x6 500x2}
+      - {series: 'vedette_dispatcher_upstreams_live{namespace="sip", pod="d", upstream="acme.example"}', values: 0x9}
+    alert_rule_test:
+      - {alertname: VedetteManyPbxsDown, eval_time: 3m, exp_alerts: []}
+      - alertname: VedettePbxDown
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {namespace: sip, pbx: (operator), link: ami, severity: warning}
+            exp_annotations:
+              summary: The PBX of (operator) is not reached (ami); its lamps are dark
+              runbook_url: docs/monitoring.md#vedettepbxdown
+      - {alertname: VedettePbxDown, eval_time: 6m, exp_alerts: []}
+      - {alertname: VedetteUpstreamDown, eval_time: 6m, exp_alerts: []}
+      - alertname: VedetteManyPbxsDown
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {namespace: sip, severity: warning}
+            exp_annotations:
+              summary: "PBXs in sip that are not reached: at least 500; look for a cause that they have in common"
+              runbook_url: docs/monitoring.md#vedettemanypbxsdown
+
   - name: an upstream that one dispatcher does not reach fires
     interval: 1m
     input_series:

@@ -28,6 +28,8 @@ pub struct Http {
     /// A file with the tokens of /metrics, one per line. Without the file /metrics needs no token.
     #[serde(deserialize_with = "home::setting")]
     pub metrics_token_file: Option<PathBuf>,
+    /// Whether /metrics has sums in place of the series of each PBX.
+    pub sum_pbx_metrics: bool,
     /// Tokens of tenants and users.
     pub tokens: Vec<Token>,
     /// Whether reads need no token; the default is true on loopback only.

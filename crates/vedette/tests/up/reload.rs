@@ -2,23 +2,50 @@
 
 use std::net::UdpSocket;
 use std::os::unix::fs::symlink;
+use std::path::Path;
 
 use test_kit::{MAX_WAIT, until};
 
 use crate::VEDETTE;
 
 #[test]
+fn a_reload_replaces_the_series_of_each_pbx_by_sums_and_brings_them_back() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("vedette.toml");
+    symlink("..data/vedette.toml", &file).unwrap();
+    let silent_pbxs = [0; 2].map(|_| UdpSocket::bind("127.0.0.1:0").unwrap());
+    let mut customers = "domains = [\"c0.test\", \"c1.test\"]\n".to_owned();
+    for (number, pbx) in silent_pbxs.iter().enumerate() {
+        let server = pbx.local_addr().unwrap();
+        customers += &format!(
+            "[[manager.pbxs]]\ndomain = \"c{number}.test\"\nserver = \"{server}\"\nupstream = true\n"
+        );
+    }
+    save_config_map(folder.path(), &customers);
+    let server = VEDETTE.up(&["--managers", "1", "--config", file.to_str().unwrap()]);
+    let shows = |metric: &str| server.get("/metrics").lines().any(|line| line == metric);
+    let of_one = r#"vedette_dispatcher_upstreams_live{upstream="c1.test"} 0"#;
+    until("the silence", || shows(of_one) && shows("vedette_dispatcher_pbxs_silent 2"));
+
+    save_config_map(folder.path(), &format!("http.sum_pbx_metrics = true\n{customers}"));
+
+    until("the sum", || shows(r#"vedette_dispatcher_upstreams_live{upstream="(operator)"} 0"#));
+    let page = server.get("/metrics");
+    assert!(!page.contains("c1.test") && page.contains("vedette_dispatcher_pbxs_silent 2\n"), "{page}");
+
+    save_config_map(folder.path(), customers.rsplit_once("[[manager.pbxs]]").unwrap().0);
+
+    until("the remaining PBX", || {
+        shows(&of_one.replace("c1", "c0")) && shows("vedette_dispatcher_pbxs_silent 1")
+    });
+}
+
+#[test]
 fn a_changed_config_map_reaches_every_role_and_a_wrong_file_changes_nothing() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("vedette.toml");
     symlink("..data/vedette.toml", &file).unwrap();
-    // As Kubernetes does it.
-    let save = |text: &str| {
-        let version = tempfile::tempdir_in(folder.path()).unwrap().keep();
-        std::fs::write(version.join("vedette.toml"), text).unwrap();
-        symlink(version, folder.path().join("..data_tmp")).unwrap();
-        std::fs::rename(folder.path().join("..data_tmp"), folder.path().join("..data")).unwrap();
-    };
+    let save = |text: &str| save_config_map(folder.path(), text);
     save("");
     let server = VEDETTE.up(&["--managers", "1", "--config", file.to_str().unwrap()]);
     let shows = |metric: &str| server.get("/metrics").lines().any(|line| line == metric);
@@ -45,4 +72,12 @@ fn a_changed_config_map_reaches_every_role_and_a_wrong_file_changes_nothing() {
     save("# Only defaults.\n");
 
     until("the defaults", || shows("vedette_settings_refused 0") && !is_throttled());
+}
+
+/// Replaces the file as Kubernetes does it.
+fn save_config_map(folder: &Path, text: &str) {
+    let version = tempfile::tempdir_in(folder).unwrap().keep();
+    std::fs::write(version.join("vedette.toml"), text).unwrap();
+    symlink(version, folder.join("..data_tmp")).unwrap();
+    std::fs::rename(folder.join("..data_tmp"), folder.join("..data")).unwrap();
 }

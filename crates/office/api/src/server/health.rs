@@ -54,7 +54,11 @@ pub fn router(
         .route(readiness_of, get(async move || readiness(&ready)))
         .route(
             metrics_of,
-            get(async move || ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], metrics())),
+            get(async move || {
+                // The page has series for each PBX, and phones would wait while the main thread writes them.
+                let page = runtime::in_pool(async move { metrics() }).await;
+                ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], page)
+            }),
         )
 }
 

@@ -24,6 +24,9 @@ pub const SETTINGS: &[Setting] = rows! {
     /// A file with the bearer token that /metrics then needs: at least 16 characters, or several tokens, one per line. The token grants
     /// nothing else. Set it wherever others can reach `listen`, because metrics name the domains of customers. Read at the start.
     "http.metrics_token_file": Path, example(r#""/etc/vedette/metrics-token""#), read_by(Reader::ALL);
+    /// Whether /metrics has sums with the label `(operator)` in place of the series of each PBX, which are up to 15 for a PBX. Alerts then say
+    /// that a PBX is down, and `vedette ctl tenant` says which.
+    "http.sum_pbx_metrics": Switch, default("false"), reloadable(), read_by(Reader::ALL);
     /// Whether reads need no token [default: only for clients on this machine, and if `listen` is on loopback].
     "http.open_reads": Switch, example("true");
     /// Reads per source address and per token; beyond it 429.
