@@ -28,7 +28,6 @@ use crate::{BadChange, Catalogue, ONE_TENANT, covers, covers_all, domain_of};
 pub struct Tenancy {
     pub catalogue: Catalogue,
     domains: DomainTable,
-    domain_list: Arc<[String]>,
     /// The domains of the tenants that are suspended or being removed.
     suspended: Arc<BTreeSet<String>>,
     /// The name of the tenant of each mail domain that the operator has given.
@@ -45,8 +44,7 @@ const MAX_IMPORT_COLUMNS: usize = 16 * 1_024;
 
 impl Tenancy {
     pub fn new(configured: Configured) -> Tenancy {
-        let domain_list = configured.domains.as_slice().into();
-        Tenancy { domains: DomainTable::new(configured), domain_list, ..Tenancy::default() }
+        Tenancy { domains: DomainTable::new(configured), ..Tenancy::default() }
     }
 
     /// Reads only the tenants that have changed.
@@ -58,9 +56,6 @@ impl Tenancy {
         let before = self.clone();
         self.domains.stored = catalogue.domains().clone();
         self.catalogue = catalogue;
-        if !self.domains.is_same(&before.domains) {
-            self.domain_list = self.domains.to_vec().into();
-        }
         for domain in self.touched_since(&before) {
             let is_active =
                 self.options_of(&domain).is_none_or(|tenant| tenant.standing() == TenantStanding::Active);
@@ -82,11 +77,6 @@ impl Tenancy {
 
     pub fn configured(&self) -> &Configured {
         self.domains.configured()
-    }
-
-    /// Returns all served domains, those of the settings first. Use [`Self::served`] to look a domain up.
-    pub fn domains(&self) -> &Arc<[String]> {
-        &self.domain_list
     }
 
     /// Returns the served domains.

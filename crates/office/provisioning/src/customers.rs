@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use catalogue::{PeopleQuery, Tenancy};
+use catalogue::{DomainTable, PeopleQuery, Tenancy};
 use mutants::{Mutant, broken};
 use placement::PresentityKey;
 use proto::v1::catalogue_change::Kind;
@@ -229,8 +229,9 @@ impl UnservedDomains {
     }
 
     /// Returns whether the last list would have another result after this change of the served domains.
-    pub fn are_changed_by(&self, before: &[String], after: &Tenancy) -> bool {
-        before.iter().any(|domain| after.tenant_of(domain).is_none())
+    pub fn are_changed_by(&self, before: &DomainTable, after: &Tenancy) -> bool {
+        let is_lost = |domain: &str| before.contains(domain) && after.tenant_of(domain).is_none();
+        after.served().changed_since(before).into_iter().any(is_lost)
             || self.0.iter().any(|domain| after.tenant_of(domain).is_some())
     }
 }
@@ -372,7 +373,7 @@ mod tests {
             [account("lab.test", "acme"), account("other.test", "globex"), account("n.test", "lab")];
         let (tenancy, problems) = listed(&tenancy, &accounts);
 
-        assert_eq!((tenancy.domains().len(), problems.len()), (0, 3));
+        assert_eq!((tenancy.served().iter().count(), problems.len()), (0, 3));
         assert_eq!(noted.note_configured(), []);
     }
 
@@ -387,7 +388,7 @@ mod tests {
             [account("lab.test", "acme"), account("other.test", "globex"), account("n.test", "lab")];
         let (tenancy, problems) = listed(&tenancy, &accounts);
 
-        assert_eq!((tenancy.domains().len(), problems.len()), (0, 3));
+        assert_eq!((tenancy.served().iter().count(), problems.len()), (0, 3));
     }
 
     #[test]
@@ -399,10 +400,10 @@ mod tests {
         let with = |domain| listed(&company(), &[account(domain, "acme")]).0;
 
         let are_changed = ["new.test", "alias.test", "skipped.test"]
-            .map(|domain| unserved.are_changed_by(company().domains(), &with(domain)));
+            .map(|domain| unserved.are_changed_by(company().served(), &with(domain)));
 
         assert_eq!(are_changed, [false, true, true]);
-        assert!(unserved.are_changed_by(with("new.test").domains(), &company()), "after a removal");
+        assert!(unserved.are_changed_by(with("new.test").served(), &company()), "after a removal");
     }
 
     #[test]

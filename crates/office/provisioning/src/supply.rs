@@ -24,7 +24,7 @@ impl Importer<'_> {
     pub fn batches(&self, accounts: Vec<v1::ListedAccount>, size: usize) -> Vec<AccountBatch> {
         let tenancy = self.editor.tenancy;
         let mut tenants = BTreeMap::<&str, AccountBatch>::new();
-        for domain in tenancy.domains().iter() {
+        for domain in tenancy.served().iter() {
             let Some(tenant) = tenancy.tenant_of(domain) else { continue };
             tenants.entry(tenant).or_default().domains.push(domain.clone());
         }

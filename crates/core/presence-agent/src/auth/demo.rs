@@ -74,5 +74,5 @@ fn public_account(tenancy: &Tenancy, address: &str) -> Option<SipAccount> {
 }
 
 fn addresses(tenancy: &Tenancy) -> impl Iterator<Item = String> {
-    tenancy.domains().iter().flat_map(|domain| USERS.map(|user| format!("{user}@{domain}")))
+    tenancy.served().iter().flat_map(|domain| USERS.map(|user| format!("{user}@{domain}")))
 }

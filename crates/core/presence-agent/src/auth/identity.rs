@@ -314,12 +314,11 @@ fn is_over_websocket(request: &Message) -> bool {
 
 /// Returns the realm of a challenge: the sender's domain if it is served here, else that of the resource.
 pub(crate) fn realm<'a>(
-    sender: Option<&PresentityKey>,
+    sender: Option<&'a PresentityKey>,
     resource: &'a PresentityKey,
-    domains: &'a [String],
+    domains: &catalogue::DomainTable,
 ) -> &'a str {
-    let of_sender = domains.iter().find(|domain| sender.is_some_and(|sender| sender.domain() == **domain));
-    of_sender.map_or(resource.domain(), String::as_str)
+    sender.filter(|sender| domains.contains(sender.domain())).unwrap_or(resource).domain()
 }
 
 #[cfg(test)]

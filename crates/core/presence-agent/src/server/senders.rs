@@ -76,7 +76,7 @@ impl Senders {
     ) -> Result<AuthorisationRequest, Refusal> {
         let request = &client.request;
         let sender = client.sender.as_ref();
-        let realm = identity::realm(sender, intent.presentity(), cx.env.tenancy.domains());
+        let realm = identity::realm(sender, intent.presentity(), cx.env.tenancy.served());
         let known = match Signed::of(request) {
             Some(Signed::Sender) => Some(verified_sender(cx, client)?),
             _ => self.authenticator.asserted(request, realm),

@@ -5,10 +5,9 @@
 //! list only if that part cannot decide. Every manager also enters the accounts that billing names in its answers.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
-use catalogue::{Editor, PeopleRoom, Tenancy};
+use catalogue::{DomainTable, Editor, PeopleRoom, Tenancy};
 use placement::PresentityKey;
 use presence_agent::api::{Actor, CatalogueState, Write};
 use presence_agent::auth::Invalidated;
@@ -89,7 +88,7 @@ struct LastList {
     /// Billing has answered the last request for some accounts with a partial list, so the next such request need not wait.
     lists_parts: bool,
     /// The served domains, and who adds further ones. After a change the same list has another result.
-    basis: (Arc<[String]>, CustomerSource),
+    basis: (DomainTable, CustomerSource),
     /// The first people who store waiting accounts. A decision causes the next list, which completes the person and corrects the health.
     waiting: Vec<String>,
     /// Of a billing system without a list: the newest problems of the accounts that answers have named, each with its time.
@@ -117,8 +116,8 @@ pub async fn run(link: OfficeLink, auth: AuthLink, health: watch::Sender<Option<
         let Some(state) = api.catalogue().ok().filter(|state| state.is_supplied) else {
             continue;
         };
-        let basis = (state.tenancy.domains().clone(), customer_source(api, &state));
-        if basis != last.basis {
+        let basis = (state.tenancy.served().clone(), customer_source(api, &state));
+        if !basis.0.is_same(&last.basis.0) || basis.1 != last.basis.1 {
             if last.is_outdated_by(&state.tenancy, basis.1) {
                 due = Instant::now();
             }
@@ -186,6 +185,11 @@ pub async fn run(link: OfficeLink, auth: AuthLink, health: watch::Sender<Option<
 impl LastList {
     /// Returns whether other served domains, or another source of customers, need a whole list.
     fn is_outdated_by(&self, tenancy: &Tenancy, source: CustomerSource) -> bool {
+        let (before, after) = (&self.basis.0, tenancy.served());
+        let is_as_before = |domain: &str| before.contains(domain) == after.contains(domain);
+        if source == self.basis.1 && after.changed_since(before).into_iter().all(is_as_before) {
+            return false;
+        }
         // A billing system that has listed no part may report no changes either, and may have the accounts of a new domain already.
         let Some(unserved) = self.unserved.as_ref().filter(|_| self.lists_parts) else { return true };
         source != self.basis.1 || unserved.are_changed_by(&self.basis.0, tenancy)
@@ -255,7 +259,7 @@ async fn compare(
     let customers::AddedCustomers { accounts, mut problems, has_served_problem, failure } =
         runtime::in_pool(adding).await?;
     let tenancy = link.catalogue().newest().await?;
-    last.basis.0 = tenancy.domains().clone();
+    last.basis.0 = tenancy.served().clone();
     let (batches, unserved) = divide(tenancy, accounts).await?;
     let mut stored = StoredBatches::default();
     let result = stored.store(link, batches).await;

@@ -95,8 +95,9 @@ fn missing(editor: Editor<'_>, rows: &[Row], options: &ImportOptions) -> Vec<Per
         listed.extend(rows.iter().filter_map(|row| row.main().filter(|main| *main == row.address)));
         // The accounts of a domain that is not served have no rows. Its people stay as they are, because the domain may return, or may
         // be in settings that this manager has not reloaded yet.
-        let domains = options.batch_domains.as_deref().unwrap_or(editor.tenancy.domains());
-        let all = catalogue.find(PeopleQuery { domains, has_hidden: true, ..PeopleQuery::default() });
+        let domains = options.batch_domains.clone().unwrap_or_else(|| editor.tenancy.served().to_vec());
+        let query = PeopleQuery { domains: &domains, has_hidden: true, ..PeopleQuery::default() };
+        let all = catalogue.find(query);
         let unlisted = all.filter(|found| !listed.contains(found.address())).map(|found| found.person());
         return unlisted.filter(|person| person.is_supplied && editor.tenancy.has(person)).collect();
     }
