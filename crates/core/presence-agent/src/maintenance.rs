@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use placement::{MemberLease, NodeId, Slot, timeouts};
+use placement::{MemberLease, NodeId, PresentityKey, Slot, timeouts};
 use presence::time::Timestamp;
 use proto::v1;
 use proto::v1::command::Kind;
@@ -99,9 +99,10 @@ impl Maintenance {
         cx: &mut Context<'_>,
         leading: Option<LeaderView<'_>>,
         ownership: &mut Ownership,
+        notifier: &Notifier,
     ) {
         let Some(leading) = leading else { return ownership.forget() };
-        let present = self.take_over_silent(cx, leading);
+        let present = self.take_over_silent(cx, leading, notifier);
         if !self.is_taking_over() {
             ownership.rebalance(cx, &present, leading);
         }
@@ -170,7 +171,12 @@ impl Maintenance {
     /// Proposes new owners for the subscriptions of silent managers. Removed members count as silent, and so do
     /// previous incarnations: a restarted manager serves only after its Boot is in the log. Returns the managers
     /// that are alive and may own subscriptions.
-    fn take_over_silent(&mut self, cx: &mut Context<'_>, leading: LeaderView<'_>) -> Vec<NodeId> {
+    fn take_over_silent(
+        &mut self,
+        cx: &mut Context<'_>,
+        leading: LeaderView<'_>,
+        notifier: &Notifier,
+    ) -> Vec<NodeId> {
         let survivors = survivors(cx, leading);
         if survivors.is_empty() {
             debug!(target: TARGET, group = %cx.config.group, "No manager can take over subscriptions");
@@ -182,7 +188,7 @@ impl Maintenance {
         // A takeover ends when its manager answers again, or owns nothing any more.
         self.taking_over.retain(|node, _| silent.contains(node));
         for node in silent {
-            self.propose_takeover(cx, node, &survivors, leading);
+            self.propose_takeover(cx, node, &survivors, leading, notifier);
         }
         survivors
     }
@@ -194,6 +200,7 @@ impl Maintenance {
         lost: NodeId,
         survivors: &[NodeId],
         LeaderView { term, silences, .. }: LeaderView<'_>,
+        notifier: &Notifier,
     ) {
         let takeover = self.taking_over.entry(lost).or_default();
         let from_slot = takeover.next_slot;
@@ -217,7 +224,8 @@ impl Maintenance {
         // takeover has come to their slot.
         if takeover.next_slot > 0 {
             let by_rank = ranks.iter().copied().map(NodeId).zip(survivors.iter().copied()).collect();
-            for (to, ids) in self.recent.waiting(cx.shard, lost, &by_rank, &mut takeover.seen) {
+            let lists_of = |key: &PresentityKey| notifier.lists.watchers.lists_of(key);
+            for (to, ids) in self.recent.waiting(cx.shard, lost, &by_rank, &mut takeover.seen, &lists_of) {
                 let ids = ids.into_iter().map(|id| id.0).collect();
                 let moves = v1::MoveSubscriptions { term, to: to.0, ids };
                 cx.outbox.propose(Waiting::Nothing, Kind::MoveSubscriptions(moves));

@@ -119,7 +119,7 @@ impl Agent {
         {
             self.maintenance.propose_expiry(cx, leading.term);
         }
-        self.maintenance.assign_owners(cx, leading, &mut self.ownership);
+        self.maintenance.assign_owners(cx, leading, &mut self.ownership, &self.notifier);
         // Work that reads many records would delay a takeover.
         let is_taking_over = self.maintenance.is_taking_over();
         self.jobs.tick(cx, leading.filter(|_| booted).map(|leading| leading.term), is_taking_over);

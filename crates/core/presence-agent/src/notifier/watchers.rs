@@ -48,6 +48,10 @@ impl ListWatchers {
         self.lists.keys().copied()
     }
 
+    pub fn lists_of(&self, key: &PresentityKey) -> Vec<SubscriptionId> {
+        self.of(key).map(|(id, ..)| id).collect()
+    }
+
     /// Returns the presentities whose lists have changed, or with `wants_all` all in lists, each with whether it is in a list.
     pub fn take_changed(&mut self, wants_all: bool) -> Vec<(PresentityKey, bool)> {
         let mut keys = std::mem::take(&mut self.changed);

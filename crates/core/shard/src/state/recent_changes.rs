@@ -31,13 +31,14 @@ impl RecentChanges {
     }
 
     /// Returns the next subscriptions of `lost` whose NOTIFYs may be undelivered, by the owner that a takeover would give them. `survivors`
-    /// are by rank. `seen` counts the changes that earlier calls have searched.
+    /// are by rank. `seen` counts the changes that earlier calls have searched. `lists_of` returns the lists that watch a presentity.
     pub fn waiting(
         &self,
         shard: &Shard,
         lost: NodeId,
         survivors: &BTreeMap<NodeId, NodeId>,
         seen: &mut usize,
+        lists_of: &dyn Fn(&PresentityKey) -> Vec<SubscriptionId>,
     ) -> BTreeMap<NodeId, BTreeSet<SubscriptionId>> {
         let mut moves = BTreeMap::<_, BTreeSet<_>>::new();
         let mut checked = 0;
@@ -50,16 +51,20 @@ impl RecentChanges {
             }
             *seen += 1;
             let Some(presentity) = shard.presentity(key) else { continue };
-            for &id in presentity.watchers.iter().take(CHECKED) {
+            for id in presentity.watchers.iter().copied().chain(lists_of(key)).take(CHECKED) {
                 checked += 1;
                 let Some(subscription) =
                     shard.subscription(id).filter(|subscription| subscription.owner == lost)
                 else {
                     continue;
                 };
-                if found < FOUND
-                    && delivered.may_be_due(id, shard.due_position_with(subscription, Some(presentity)))
-                {
+                // The due position of a list does not show the changes of its entries.
+                let due = if subscription.dialog.is_list() {
+                    presentity.position_of(subscription.dialog.event())
+                } else {
+                    shard.due_position_with(subscription, Some(presentity))
+                };
+                if found < FOUND && delivered.may_be_due(id, due) {
                     let call_id = subscription.dialog.call_id().as_bytes();
                     let is_new = rendezvous::first(call_id, survivors.keys().copied())
                         .is_some_and(|rank| moves.entry(survivors[&rank]).or_default().insert(id));

@@ -35,7 +35,7 @@ fn a_takeover_finds_the_watchers_of_a_change_until_that_is_delivered() {
     shard.apply(publish(2, "", "open", 60), at(4), Timestamp(0));
     recent.add(PresentityKey::restored(ALICE));
     let waiting = |shard: &Shard, lost, seen: &mut usize| {
-        recent.waiting(shard, NodeId(lost), &[(NodeId(9), NodeId(3))].into(), seen)
+        recent.waiting(shard, NodeId(lost), &[(NodeId(9), NodeId(3))].into(), seen, &|_| Vec::new())
     };
 
     let mut seen = 0;
@@ -44,6 +44,23 @@ fn a_takeover_finds_the_watchers_of_a_change_until_that_is_delivered() {
 
     shard.apply(delivered(2, at(4)), at(5), Timestamp(0));
     assert!(waiting(&shard, 2, &mut 0).is_empty());
+}
+
+#[test]
+fn a_takeover_finds_the_lists_that_watch_a_change_until_that_is_delivered() {
+    let (mut shard, mut recent) = (booted(&[1, 2, 3]), crate::RecentChanges::default());
+    let list = with_fields(&subscribe(1, 1, 600, 2), |fields| fields.entries = ALICE);
+    shard.apply(Kind::Subscribe(list), at(2), Timestamp(0));
+    shard.apply(publish(2, "", "open", 60), at(4), Timestamp(0));
+    recent.add(PresentityKey::restored(ALICE));
+
+    let moves = [3, 4].map(|upto| {
+        shard.apply(delivered(2, at(upto)), at(upto + 2), Timestamp(0));
+        let survivors = [(NodeId(9), NodeId(3))].into();
+        recent.waiting(&shard, NodeId(2), &survivors, &mut 0, &|_| vec![SubscriptionId(id())]).len()
+    });
+
+    assert_eq!(moves, [1, 0]);
 }
 
 #[test]
