@@ -33,6 +33,27 @@ fn a_new_list_does_not_wait_for_the_repeated_questions_of_its_domain() {
     assert!(office.questions.iter().filter_map(entry_of).any(|entry| entry == "k9@lab.test"));
 }
 
+#[test]
+fn while_billing_fails_a_list_repeats_one_question_at_a_time() {
+    let mut office = office();
+    office.is_billing_slow = false;
+    begin_lists(&mut office, "lab.test", 1);
+    office.is_billing_slow = true;
+    office.input(Input::Invalidated(Invalidated::All));
+    answer_lists(&mut office);
+
+    let open = [Authorisation::unavailable(), Authorisation::allowed()].map(|answer| {
+        for question in std::mem::take(&mut office.questions) {
+            let AgentOutput::Authorise { ticket, .. } = question else { continue };
+            office.input_at_once(Input::Authorisation(ticket, answer.clone()));
+        }
+        office.wait(1_000);
+        open_entries(&office, "lab.test")
+    });
+
+    assert_eq!(open, [1, 4]);
+}
+
 fn office() -> Office {
     let domains = vec!["lab.test".into(), "other.test".into()];
     let mut office = Office::start(AgentConfig { domains, ..config(false) });

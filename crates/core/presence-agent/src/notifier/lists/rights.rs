@@ -196,9 +196,7 @@ impl Lists {
 
     fn ask_next(&mut self, cx: &mut Context<'_>, id: SubscriptionId, domain: u64) {
         let Some(list) = self.lists.get_mut(&id) else { return };
-        let place = list.rights.unasked.pop_front();
-        self.turns.update(id, list);
-        let Some(place) = place else { return };
+        let Some(place) = list.rights.unasked.pop_front() else { return self.turns.update(id, list) };
         let dialog = &list.subscription.dialog;
         let watch = &list.watches[usize::from(place)];
         let key = &watch.entry.key;
@@ -207,6 +205,7 @@ impl Lists {
         {
             let decision =
                 Decision { main: key.clone(), billing: WatcherStatus::Rejected, is_unknown: false };
+            self.turns.update(id, list);
             self.decide(id, place, decision);
             return self.record(cx, id);
         }
@@ -221,6 +220,7 @@ impl Lists {
         cx.outbox.authorise(AuthorisationPurpose::ListEntry(entry), question);
         list.rights.open += 1;
         self.turns.lane(is_decided).open.begin(domain);
+        self.turns.update(id, list);
     }
 
     fn decide(&mut self, id: SubscriptionId, place: Place, decision: Decision) {
@@ -299,6 +299,9 @@ impl Turns {
     fn update(&mut self, id: SubscriptionId, list: &mut List) {
         let next = list.rights.unasked.front().filter(|_| list.rights.retry_at.is_none());
         let repeats = next.map(|place| list.watches[usize::from(*place)].decision.is_some());
+        // While billing fails, one question shows whether it is back. Otherwise each list would repeat all its questions after each pause.
+        let awaits_billing = list.rights.pauses > 0 && list.rights.open > 0;
+        let repeats = repeats.filter(|repeats| !(*repeats && awaits_billing));
         if repeats == list.rights.turn.map(|turn| turn.repeats) {
             return;
         }
