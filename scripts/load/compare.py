@@ -178,7 +178,7 @@ class Side:
             self.add(event, row.title, rate / figures[operations])
 
     def generate(self, command: list[str], title: str, needed: str) -> dict[str, float]:
-        """Runs the generator, adds its losses, and returns its figures, which include `needed`."""
+        """Runs the generator, adds its losses, and returns its figures, which include `needed` and the sum of the losses."""
         result = subprocess.run(command, capture_output=True, text=True, check=False)
         # Status 1: there are figures, and they include losses.
         if result.returncode not in (0, 1) or not result.stdout:
@@ -188,7 +188,7 @@ class Side:
         figures: dict[str, float] = report["figures"]
         if not figures.get(needed):
             raise Failure(f"{self.kind}, {title}: no operation was completed: {report['losses']}")
-        return figures
+        return figures | {"lost_or_refused": sum(report["losses"].values())}
 
     def results(self) -> dict[str, object]:
         return {**self.figures, "losses": self.losses, "retransmitted": self.retransmitted}
