@@ -18,6 +18,7 @@ use tonic::{Code, Status};
 use tracing::{debug, info, warn};
 
 use crate::history::codec;
+use crate::wire::MAX_MESSAGE_BYTES;
 
 /// Pause after a manager that may have a gap did not answer.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
@@ -95,7 +96,8 @@ impl GapFiller {
     async fn fill_from(&self, node: NodeId, mut gap: Gap) -> Result<Answer, Status> {
         let silent = |_| Status::deadline_exceeded("no answer");
         let channel = self.members.channel(node).ok_or_else(|| Status::unavailable("no member any more"))?;
-        let mut client = RecordClient::new(channel);
+        // A manager of 0.5.0 sends 1,000 changes in a piece, however large they are.
+        let mut client = RecordClient::new(channel).max_decoding_message_size(MAX_MESSAGE_BYTES);
         let mut pieces = timeout(RESPONSE_TIMEOUT, client.fill(codec::encode_gap(gap)))
             .await
             .map_err(silent)??

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::HistoryFile;
-use history::{Query, Recorder, SourceChange, TimeSpan, Who};
+use history::{ChangeKind, Query, Recorder, SourceChange, TimeSpan, Who};
 use placement::timeouts;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tonic::Status;
@@ -18,6 +18,9 @@ const READERS: usize = 4;
 /// Pieces that wait for the reader, and the changes of each.
 const PIECES: usize = 4;
 const PIECE: usize = 1_000;
+/// A piece also ends with the change that reaches this size. The audit entries of one command are one change of many kilobytes, so after
+/// an import 1,000 changes would exceed the 4 MiB that a manager of 0.5.0 accepts, at every attempt.
+const PIECE_BYTES: usize = 1 << 20;
 /// How long an export waits for the adoption after a first start. The HTTP role waits 2 s for the first piece.
 const ADOPTION_WAIT: Duration = timeouts::below(Duration::from_secs(1), timeouts::API_READ);
 
@@ -129,7 +132,7 @@ fn each_piece(
     for day in days {
         let mut merge = recorder.store().day(day, query)?;
         loop {
-            let changes: Vec<_> = merge.by_ref().take(PIECE).collect();
+            let changes = take_piece(&mut merge);
             if changes.is_empty() {
                 break;
             }
@@ -138,6 +141,22 @@ fn each_piece(
         merge.finish()?;
     }
     Ok(())
+}
+
+fn take_piece(changes: &mut impl Iterator<Item = SourceChange>) -> Vec<SourceChange> {
+    let mut piece = Vec::new();
+    let mut bytes = 0;
+    while piece.len() < PIECE
+        && bytes < PIECE_BYTES
+        && let Some(change) = changes.next()
+    {
+        bytes += match &change.kind {
+            ChangeKind::Published(summary) => summary.len(),
+            ChangeKind::Removed | ChangeKind::Expired => 0,
+        };
+        piece.push(change);
+    }
+    piece
 }
 
 fn latest(recorder: &Recorder, query: &Query, limit: usize) -> io::Result<Vec<SourceChange>> {
@@ -165,4 +184,38 @@ fn latest(recorder: &Recorder, query: &Query, limit: usize) -> io::Result<Vec<So
 
 fn failed(error: &io::Error) -> Status {
     Status::internal(format!("the record of changes cannot be read: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use history::HistoryLimits;
+    use prost::Message as _;
+
+    use super::*;
+    use crate::history::codec::fill_piece;
+
+    #[test]
+    fn the_audit_entries_of_a_large_import_travel_in_pieces_that_every_release_accepts() {
+        let folder = tempfile::tempdir().unwrap();
+        let recorder = Recorder::open(folder.path(), 1, HistoryLimits::default()).unwrap();
+        let change = |position: u64| SourceChange {
+            presentity: catalogue::audit_key().as_str().into(),
+            at: 1,
+            group: 1,
+            position,
+            source: "audit".into(),
+            kind: ChangeKind::Published(position.to_be_bytes().repeat(2_000).into()),
+        };
+        recorder.store().fill((1..=350).map(change).collect()).unwrap();
+
+        let mut pieces = Vec::new();
+        each_piece(&recorder, &Query::of_everything(), |changes| {
+            pieces.push(fill_piece(changes));
+            Ok(())
+        })
+        .unwrap();
+
+        assert_eq!(pieces.iter().map(|piece| piece.changes.len()).sum::<usize>(), 350);
+        assert!(pieces.iter().all(|piece| piece.encoded_len() < 4 << 20));
+    }
 }
