@@ -125,6 +125,7 @@ macro_rules! server {
             notifier: &mut $agent.notifier,
             addresses: &mut $agent.addresses,
             grants: &$agent.grants,
+            coverage: &$agent.billing.coverage,
             calls: &mut $agent.calls,
             decisions: &mut $agent.decisions,
             jobs: &mut $agent.jobs,

@@ -176,6 +176,11 @@ impl Coverage {
         is_confirmed.then_some(ListedAddress { listing, reported_at: last.at })
     }
 
+    /// Returns whether the list has an address as a main address, and billing has reported no change of it since.
+    pub fn is_main_address(&self, catalogue: &Catalogue, address: &PresentityKey) -> bool {
+        self.find(catalogue, address.as_str()).is_some_and(|listed| listed.listing.main == *address)
+    }
+
     /// Returns whether a mark of a past period may cover an address while billing fails.
     pub fn was_listed(&self, catalogue: &Catalogue, address: &str) -> bool {
         self.past_periods.iter().rev().any(|period| self.find_in(period, catalogue, address).is_some())

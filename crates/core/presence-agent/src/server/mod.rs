@@ -30,6 +30,7 @@ use sip::remote::SubscriberTag;
 use sip::transaction::Received;
 use sip::{CheckedHeaders, Message, Method, OwnRequests, Signed, control};
 
+use crate::auth::coverage::Coverage;
 use crate::context::{AgentOutput, Context, TraceStep};
 use crate::environment::Environment;
 use crate::features::addresses::Addresses;
@@ -56,6 +57,7 @@ pub(crate) struct Server<'a> {
     pub notifier: &'a mut Notifier,
     pub addresses: &'a mut Addresses,
     pub grants: &'a Grants,
+    pub coverage: &'a Coverage,
     pub calls: &'a mut Calls,
     pub decisions: &'a mut Decisions,
     pub jobs: &'a mut Jobs,
@@ -188,9 +190,11 @@ impl Server<'_> {
             Some(method) if method == control::PHONES.as_bytes() => Topic::Phones,
             _ => Topic::Call,
         };
+        // Billing would only repeat what its list says, and the call and its lamps would wait for that answer.
+        let is_listed = self.coverage.is_main_address(&cx.env.tenancy.catalogue, &called);
         let question = Question {
             leaves_do_not_disturb_to_pbx: self.jobs.leaves_do_not_disturb_to_pbx(called.domain()),
-            is_resolved: main_address.is_some(),
+            is_resolved: main_address.is_some() || is_listed,
             called: main_address.unwrap_or(called),
             caller: checked.from.uri.to_owned(),
             topic,

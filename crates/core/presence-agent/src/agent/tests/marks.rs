@@ -69,6 +69,18 @@ fn the_entries_of_a_list_need_no_question() {
 }
 
 #[test]
+fn a_call_waits_for_billing_only_if_its_address_is_unlisted_or_reported() {
+    let mut office = listed_office();
+    office.input(named(KEYS[1]));
+
+    for called in [KEYS[0], KEYS[1], "700@lab.test"] {
+        office.ask_about_call(BOB, called);
+    }
+
+    assert_eq!(answer_all(&mut office, marked), [KEYS[1], "700@lab.test"]);
+}
+
+#[test]
 fn no_key_waits_for_a_server_that_does_not_mark() {
     let mut office = listed_office();
     office.subscribe("first@lab.test", KEYS[0], DIALOG, "");
