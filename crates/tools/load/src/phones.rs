@@ -21,6 +21,7 @@ use dialog::Dialog;
 pub use dialog::{Flow, User};
 use displays::{DisplayId, Displays, State};
 use phone::Phone;
+use sip::transaction::{RETRANSMISSIONS, T1};
 use sip::{Message, Method, ResponseWriter};
 pub use subscription::Package;
 use subscription::{Notification, Resource, Subscription};
@@ -52,7 +53,7 @@ pub struct Phones {
     running: HashMap<Subject, Running>,
     /// The accepted jobs that wait for NOTIFYs, by their deadline.
     deadlines: BTreeSet<(Instant, Job)>,
-    /// When to repeat the 200 of a call, and the pause before that time.
+    /// When to repeat the 200 of a call (RFC 3261 section 13.3.1.4), and the pause before that time.
     answers: BTreeSet<(Instant, PhoneId, Duration)>,
     finished: VecDeque<(Job, Outcome)>,
     /// With dark keys, the subscriptions that the server has ended or lost.
@@ -80,10 +81,6 @@ struct Running {
     /// Later jobs of the same subject, with their due times.
     queue: VecDeque<(Job, Instant)>,
 }
-
-/// The first and the longest pause between two copies of a 200 (RFC 3261 section 13.3.1.4).
-const T1: Duration = Duration::from_millis(500);
-const T2: Duration = Duration::from_secs(4);
 
 impl Phones {
     pub fn new(settings: Settings, now: Instant) -> Phones {
@@ -177,7 +174,7 @@ impl Phones {
                 && let Some((flow, response)) = self.phones[phone.0].repeat_answer()
             {
                 self.client.send(flow, response);
-                let pause = T2.min(2 * pause);
+                let pause = RETRANSMISSIONS.after(pause);
                 self.answers.insert((now + pause, phone, pause));
             }
         }
