@@ -375,8 +375,8 @@ def check_packaged():
 def main():
     # The other checks read the generated files.
     outdated = [*check_generated()]
-    files = sorted((CHART / "ci").glob("*.yaml"))
-    jobs = {f"helm/ci/{values.name}": lambda values=values: [*check(values)] for values in files}
+    files = [*sorted((CHART / "ci").glob("*.yaml")), *sorted((CHART / "sizes").glob("*.yaml"))]
+    jobs = {str(values): lambda values=values: [*check(values)] for values in files}
     jobs |= {"mistakes": lambda: [wrong for mistake in MISTAKES for wrong in check_mistake(mistake)]}
     jobs |= {"alerts": lambda: [*check_alerts()], "version": lambda: [*check_version()], "packaged": lambda: [*check_packaged()]}
     jobs |= {"generated": lambda: outdated, "metrics": lambda: [*check_metric_names()]}

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Checks the chart without a cluster: lints and renders it with each file of helm/ci for three versions of Kubernetes, compares the
-# result with helm/ci/rendered, and validates it with the schemas of Kubernetes and `vedette check`. Also checks that wrong values are
-# refused and that the alerts are valid.
+# Checks the chart without a cluster: lints and renders it with each file of helm/ci and helm/sizes for three versions of Kubernetes,
+# compares the result with helm/ci/rendered, and validates it with the schemas of Kubernetes and `vedette check`. Also checks that wrong
+# values are refused and that the alerts are valid.
 set -euo pipefail
 
 usage() {
