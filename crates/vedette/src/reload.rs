@@ -286,7 +286,8 @@ mod tests {
 
         assert_eq!(plan.reloaded, ["domains", "tenants", "manager.pbxs"]);
         let (customers, pbxs) = plan.next.customers().unwrap();
-        assert!(!customers.tenants.may_watch("a.test", "b.test") && pbxs.in_file().contains_key("b.test"));
+        let tenancy = customers.tenants.tenancy(Vec::new(), Vec::new());
+        assert!(!tenancy.may_watch("a.test", "b.test") && pbxs.in_file().contains_key("b.test"));
         assert!(ReloadPlan::of(&running, with(&[]).unwrap()).is_err());
     }
 

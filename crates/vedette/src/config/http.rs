@@ -330,7 +330,8 @@ mod tests {
                 "domains=[\"Lab.test\", \"acme.test\", \"globex.test\"]".to_owned(),
                 format!("tenants=[{}, {}]", tenant("acme", &*watched_by), tenant("globex", "")),
             ];
-            load(None, &set).unwrap().tenants().map_err(|error| error.to_string())
+            let tenants = load(None, &set).unwrap().tenants().map_err(|error| error.to_string());
+            tenants.map(|tenants| tenants.tenancy(Vec::new(), Vec::new()))
         };
 
         let acme = tenants("globex").unwrap();

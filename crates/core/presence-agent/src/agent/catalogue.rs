@@ -78,8 +78,7 @@ impl Agent {
         }
         self.follow_catalogue(&before.catalogue, now);
         self.jobs.handle_people(&context!(self, now), before, &news.people);
-        self.notifier.lists.handle_catalogue(&self.env.tenancy, news);
-        self.notifier.lists.handle_tenants(&changes);
+        self.notifier.lists.handle_catalogue(&self.env.tenancy, news, &changes);
         let was_suspended = before.suspended_domains();
         if was_suspended != self.env.tenancy.suspended_domains() {
             let cx = &context!(self, now);

@@ -26,11 +26,6 @@ impl Tenants {
         Tenants(tenants)
     }
 
-    /// Returns whether the settings alone let users of one domain watch those of another domain.
-    pub fn may_watch(&self, watcher: &str, presentity: &str) -> bool {
-        self.tenancy(Vec::new(), Vec::new()).may_watch(watcher, presentity)
-    }
-
     /// Returns the tenancy of the settings alone. `peers`: the names and domains of other presence services.
     pub fn tenancy(&self, domains: Vec<String>, peers: Vec<String>) -> Tenancy {
         let record = |Tenant { name, domains, watched_by }| v1::Tenant {

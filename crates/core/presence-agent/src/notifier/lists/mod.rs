@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use body::Fresh;
-use catalogue::{CatalogueNews, Tenancy};
+use catalogue::{CatalogueNews, Tenancy, TenantChanges};
 use groups::Groups;
 use placement::PresentityKey;
 use presence::format::resource_lists::MAX_ENTRIES;
@@ -42,6 +42,8 @@ pub(crate) struct Lists {
     lists: BTreeMap<SubscriptionId, List>,
     /// The watches by their entries and main addresses, and with [`SOURCE`] the stored lists from which a list was made.
     index: BTreeSet<(PresentityKey, SubscriptionId, Place)>,
+    /// The lists that name the list of a tenant or a department, by the hash of its domain.
+    of_catalogue: BTreeSet<(u64, SubscriptionId)>,
     stored: StoredLists,
     pub watchers: ListWatchers,
     groups: Groups,
@@ -84,8 +86,8 @@ struct List {
     full_by: Option<Instant>,
     /// The end of [`MAX_TAKEOVER_WAIT`], until this owner's first NOTIFY.
     takeover_by: Option<Instant>,
-    /// [`Lists::prepare`] has been called.
-    is_prepared: bool,
+    /// [`Lists::prepare`] has been called since `asks_from`.
+    has_begun_to_ask: bool,
     /// An entry has changed since this node owns the list.
     has_had_change: bool,
     /// A new owner asks other groups only when the lease of the former owner has ended. That owner may lag in this group and not in the
@@ -158,23 +160,28 @@ impl Lists {
     }
 
     /// Notes the lists whose entries or names may differ in a new catalogue.
-    pub fn handle_catalogue(&mut self, tenancy: &Tenancy, news: &CatalogueNews) {
-        if news.concerns_all && news.people.is_empty() {
+    pub fn handle_catalogue(&mut self, tenancy: &Tenancy, news: &CatalogueNews, tenants: &TenantChanges) {
+        if tenants.concerns_all || news.concerns_all && news.people.is_empty() {
             return self.outdated.extend(self.lists.keys());
         }
-        let tenants: BTreeSet<_> =
+        if !tenants.concerned.is_empty() {
+            self.outdated.extend(self.with_users_in(&tenants.concerned));
+        }
+        let of_people: BTreeSet<_> =
             news.people.iter().filter_map(|key| tenancy.tenant_of(key.domain())).collect();
-        for prefix in catalogue::LIST_PREFIXES.into_iter().filter(|_| !tenants.is_empty()) {
-            let from = self.index.range((PresentityKey::restored(prefix), SubscriptionId(0), 0)..);
-            let of_catalogue = from.take_while(|(key, ..)| key.as_str().starts_with(prefix));
-            let concerned = of_catalogue.filter(|(key, ..)| {
-                tenancy.tenant_of(key.domain()).is_some_and(|tenant| tenants.contains(tenant))
-            });
-            self.outdated.extend(concerned.map(|(_, id, _)| *id));
+        for domain in of_people.into_iter().flat_map(|tenant| tenancy.domains_of(tenant)) {
+            let hash = placement::hash(domain.as_bytes());
+            let lists = self.of_catalogue.range((hash, SubscriptionId(0))..=(hash, SubscriptionId(u64::MAX)));
+            self.outdated.extend(lists.map(|(_, id)| *id));
         }
         for key in &news.people {
             self.outdated.extend(self.indexed(key).into_iter().map(|(id, _)| id));
         }
+    }
+
+    /// Returns the lists whose watcher, address or entries are in some domains. Reads the entries of all lists.
+    pub fn with_users_in(&self, domains: &BTreeSet<String>) -> BTreeSet<SubscriptionId> {
+        self.index.iter().filter(|(key, ..)| domains.contains(key.domain())).map(|(_, id, _)| *id).collect()
     }
 
     /// Adds a list, or takes the record of a known list after a request or a new epoch. `first_version` is that of the
@@ -208,6 +215,7 @@ impl Lists {
     pub fn disown(&mut self, id: SubscriptionId) {
         if let Some(list) = self.lists.remove(&id) {
             list.keys(id).for_each(|key| _ = self.index.remove(&key));
+            list.catalogue_keys(id).for_each(|key| _ = self.of_catalogue.remove(&key));
         }
     }
 
@@ -278,9 +286,10 @@ impl Lists {
         is_due: bool,
     ) -> Readiness {
         let Some(list) = self.lists.get_mut(&id) else { return Readiness::Unchanged };
-        // The waits begin here, because other groups and peers are asked only below. A postponed list may have outlasted its waits, and
-        // its full state would clear their lamps.
-        if !std::mem::replace(&mut list.is_prepared, true) {
+        // The waits count from the questions to other groups and peers, which are asked only below. A postponed list would otherwise
+        // outlast its waits, and its full state would clear their lamps.
+        if !list.has_begun_to_ask {
+            list.has_begun_to_ask = cx.now.monotonic >= list.asks_from;
             list.full_by = list.full_by.map(|_| cx.now.monotonic + MAX_WAIT);
             list.takeover_by = list.takeover_by.map(|_| cx.now.monotonic + MAX_TAKEOVER_WAIT);
             self.timers.extend([list.full_by, list.takeover_by].into_iter().flatten().map(|by| (by, id)));
@@ -378,6 +387,7 @@ impl Lists {
             return;
         }
         list.keys(id).for_each(|key| _ = self.index.remove(&key));
+        list.catalogue_keys(id).for_each(|key| _ = self.of_catalogue.remove(&key));
         let by_uri = |watch: Watch| (watch.entry.uri(), watch);
         let mut before: BTreeMap<_, _> = std::mem::take(&mut list.watches).into_iter().map(by_uri).collect();
         list.watches.reserve_exact(entries.len());
@@ -402,6 +412,7 @@ impl Lists {
         list.awaited.clear();
         list.fresh.clear();
         self.index.extend(list.keys(id));
+        self.of_catalogue.extend(list.catalogue_keys(id));
         self.timers.insert((list.begin_full(cx.now.monotonic), id));
         self.woken.insert(id);
         self.restart_rights(cx, id, is_new);
@@ -440,7 +451,7 @@ impl List {
             fresh: BTreeMap::new(),
             full_by: None,
             takeover_by: None,
-            is_prepared: false,
+            has_begun_to_ask: false,
             has_had_change: false,
             asks_from: Instant(0),
             needs_full: true,
@@ -467,6 +478,15 @@ impl List {
             std::iter::once(&watch.entry.key).chain(main).map(move |key| (key.clone(), id, place))
         });
         of_watches.chain(self.sources.iter().map(move |key| (key.clone(), id, SOURCE)))
+    }
+
+    /// Returns the keys in [`Lists::of_catalogue`]. An entry counts too, because a department becomes a list with its first person.
+    fn catalogue_keys(&self, id: SubscriptionId) -> impl Iterator<Item = (u64, SubscriptionId)> {
+        let is_list = |key: &&PresentityKey| {
+            catalogue::LIST_PREFIXES.iter().any(|prefix| key.as_str().starts_with(prefix))
+        };
+        let keys = self.watches.iter().map(|watch| &watch.entry.key).chain(&self.sources);
+        keys.filter(is_list).map(move |key| (placement::hash(key.domain().as_bytes()), id))
     }
 
     fn mark(&mut self, place: Place) {

@@ -144,19 +144,3 @@ impl StoredLists {
         resource_lists::parse_stored(self.0.get(address)?.list.as_ref()?).ok()
     }
 }
-
-impl super::Lists {
-    /// Notes the lists whose entries or names may differ after a change of tenants.
-    pub fn handle_tenants(&mut self, changes: &catalogue::TenantChanges) {
-        if changes.concerns_all {
-            self.outdated.extend(self.lists.keys());
-        } else if !changes.concerned.is_empty() {
-            self.outdated.extend(self.with_users_in(&changes.concerned));
-        }
-    }
-
-    /// Returns the lists whose watcher, address or entries are in some domains. Reads the entries of all lists.
-    pub fn with_users_in(&self, domains: &BTreeSet<String>) -> BTreeSet<crate::shard::SubscriptionId> {
-        self.index.iter().filter(|(key, ..)| domains.contains(key.domain())).map(|(_, id, _)| *id).collect()
-    }
-}
