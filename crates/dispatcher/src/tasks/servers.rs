@@ -154,12 +154,13 @@ impl Servers {
         let (mut upstreams, configs): (Vec<_>, Vec<_>) =
             listed.pbxs.iter().filter_map(|pbx| read(pbx, tls)).unzip();
         keep_kinds(&mut self.kinds, &mut upstreams);
-        self.remove_unlisted(&upstreams);
 
         let mut proxy = receiver.proxy.lock();
         proxy.set_added_domains(&listed.domains);
         let positions = proxy.set_added_upstreams(&upstreams, receiver.now());
         proxy.set_awaits_upstreams(false);
+        // Only now, or the proxy could report a removed PBX as silent once more, and its gauge would stay so.
+        self.remove_unlisted(&upstreams);
 
         // By reference, so that the entries of all PBXs are freed after the lock is released.
         for ((upstream, config), position) in upstreams.iter().zip(&configs).zip(positions) {
