@@ -238,6 +238,15 @@ impl ImportPlan {
         !self.erasures.is_empty() || !self.renumberings.is_empty() || !self.marks.is_empty()
     }
 
+    /// Returns whether a person whom this plan erases, moves or marks was written after `version`. `catalogue` is the one from which the
+    /// plan was made. Rows that were read before that version would undo the later write.
+    pub fn displaces_newer(&self, catalogue: &Catalogue, version: u64) -> bool {
+        let marked = self.erasures.iter().chain(&self.marks).map(|(person, _)| &person.address);
+        let moved = self.moves.iter().flat_map(|(from, to)| [from, to]);
+        let mut holders = marked.chain(moved).filter_map(|address| catalogue.person(address));
+        holders.any(|holder| holder.revision > version)
+    }
+
     /// Returns all records that are stored.
     pub fn people(&self) -> impl Iterator<Item = &Person> {
         self.erasures.iter().chain(&self.marks).chain(&self.changes).map(|(person, _)| person)

@@ -220,6 +220,23 @@ mod tests {
     }
 
     #[test]
+    fn an_old_list_is_found_to_erase_hide_or_move_a_person_who_was_written_after_it() {
+        let old_list = [account("201", "1")];
+        let before = supplied(&company(), &old_list);
+        let successor = vec![account("201", "2")];
+        let newcomer = vec![account("201", "1"), account("202", "2")];
+        let mover = vec![account("202", "1")];
+
+        for new_list in [successor, newcomer, mover] {
+            let after = supplied(&before, &new_list);
+            let plan = importer(&after).supply(&old_list, complete(), || 9);
+
+            assert!(plan.displaces_newer(&after.catalogue, before.catalogue.version()), "{new_list:?}");
+            assert!(!plan.displaces_newer(&after.catalogue, after.catalogue.version()), "{new_list:?}");
+        }
+    }
+
+    #[test]
     fn an_account_with_another_name_waits_while_its_person_has_a_role() {
         let tenancy = supplied(&with_administrator(""), &[named("101", "")]);
 

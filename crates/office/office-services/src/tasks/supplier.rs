@@ -68,6 +68,8 @@ enum Compared {
 struct StoredBatches {
     planning_time: Duration,
     has_changes: bool,
+    /// A batch was skipped, because the list is older than one of its people.
+    is_outdated: bool,
     /// The first reasons why accounts were passed over.
     problems: Vec<String>,
     /// As in [`LastList`].
@@ -260,14 +262,16 @@ async fn compare(
         runtime::in_pool(adding).await?;
     let tenancy = link.catalogue().newest().await?;
     last.basis.0 = tenancy.served().clone();
+    let version = tenancy.catalogue.version();
     let (batches, unserved) = divide(tenancy, accounts).await?;
     let mut stored = StoredBatches::default();
-    let result = stored.store(link, batches).await;
+    let result = stored.store(link, batches, version).await;
     let duration = reading_time + stored.planning_time;
     last.not_before = began + duration * PAUSE_FACTOR;
 
     // An address that one account has lost may have gone to another, which the next list then enters.
-    if stored.has_changes && !stored.problems.is_empty() {
+    let may_free_address = stored.has_changes && !stored.problems.is_empty();
+    if may_free_address || stored.is_outdated {
         auth.changes.note(&Invalidated::All);
     }
     last.has_served_problem = has_served_problem || !stored.problems.is_empty();
@@ -294,7 +298,13 @@ async fn divide(
 
 impl StoredBatches {
     /// Plans each batch after the batch before it is stored. Otherwise two batches could both plan an alias that only one person can have.
-    async fn store(&mut self, link: &OfficeLink, batches: Vec<AccountBatch>) -> Result<(), Status> {
+    /// `version` is that of the catalogue at the end of the list.
+    async fn store(
+        &mut self,
+        link: &OfficeLink,
+        batches: Vec<AccountBatch>,
+        version: u64,
+    ) -> Result<(), Status> {
         for AccountBatch { domains, accounts } in batches {
             let began = Instant::now();
             let planner = link.clone();
@@ -302,6 +312,15 @@ impl StoredBatches {
                 runtime::in_pool(async move { plan(&planner, accounts, Extent::Batch(domains)).await })
                     .await?;
             self.planning_time += began.elapsed();
+            // The log cannot refuse such a plan, which has the newest revisions. It would erase the successor whom an answer of billing
+            // has entered since the list was read.
+            if plan.displaces_newer(&tenancy.catalogue, version) {
+                debug!(
+                    "A person has changed since the list of accounts was read, so a batch waits for the next list"
+                );
+                self.is_outdated = true;
+                continue;
+            }
             self.has_changes |= plan.people().next().is_some();
             self.problems.append(&mut plan.problems);
             self.problems.truncate(MAX_PROBLEMS);
