@@ -157,9 +157,10 @@ impl PbxSide {
 }
 
 /// Lets the reports of bindings wait like the REGISTERs that they follow. After a power failure a PBX accepts thousands at once, and the
-/// calls of all customers would wait behind them at the managers.
+/// calls of all customers would wait behind them at the managers. A vouch takes no turn: the requests of its phone wait only 2 s for it.
 fn priority_of(change: &ObservedChange, user: &PresentityKey) -> RequestPriority {
-    let (ObservedChange::Binding { phone, .. } | ObservedChange::Finding { phone, .. }) = change else {
+    let (ObservedChange::Binding { phone, vouch: None, .. } | ObservedChange::Finding { phone, .. }) = change
+    else {
         return RequestPriority::New;
     };
     RequestPriority::InTurn(BurstRequest {
