@@ -92,6 +92,14 @@ impl RequestOutcomes {
         format!("{}{entries}", if self.is_incomplete { "incomplete" } else { "complete" })
     }
 
+    /// Returns whether a failing PBX may be left out. The domains of shared upstreams come last, so a cut among them has lost no PBX.
+    pub(crate) fn may_lack_pbxs(&self) -> bool {
+        let is_of_shared_upstream = |failed: &FailedRequests| {
+            failed.domain.is_some() && matches!(failed.server, RequestServer::Upstream(_))
+        };
+        self.is_incomplete && !self.failures.iter().any(is_of_shared_upstream)
+    }
+
     /// Reads the header. A later version may add words and servers, which are ignored.
     pub fn of_header(value: &[u8]) -> Option<RequestOutcomes> {
         if value.len() > 2 * MAX_HEADER_BYTES {

@@ -54,10 +54,10 @@ pub(crate) fn failures(processes: &[ProcessSighting]) -> impl Iterator<Item = (&
     })
 }
 
-/// Returns whether a running dispatcher has more failing domains than its ping can name.
+/// Returns whether a running dispatcher has more failing PBXs than its ping can name.
 pub(crate) fn are_cut_short(processes: &[ProcessSighting]) -> bool {
     let running = processes.iter().filter(|process| process.is_running());
-    running.flat_map(|process| &process.contact.outcomes).any(|outcomes| outcomes.is_incomplete)
+    running.flat_map(|process| &process.contact.outcomes).any(|outcomes| outcomes.may_lack_pbxs())
 }
 
 fn of_server(server: &RequestServer, reports: &[(&str, &FailedRequests)]) -> Finding {

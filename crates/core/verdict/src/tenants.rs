@@ -312,6 +312,18 @@ mod tests {
     }
 
     #[test]
+    fn a_cut_among_the_domains_of_a_shared_upstream_puts_no_pbx_in_doubt() {
+        let shared = RequestServer::Upstream("default".into());
+        let mut observed = with_failure(failed(shared, Some("globex.test")));
+        for node in 1..=3 {
+            let dispatcher = &mut report(&mut observed, node).processes.as_mut().unwrap()[0];
+            dispatcher.contact.outcomes.as_mut().unwrap().is_incomplete = true;
+        }
+
+        assert!(kinds(&TenantHealths::new(&observed, &pbxs()), &tenant("acme")).is_empty());
+    }
+
+    #[test]
     fn all_causes_of_dark_lamps_are_in_one_list_and_a_suspension_replaces_them() {
         let mut observed = cluster("abc", 0);
         report(&mut observed, 2).groups[1].due_notify = std::time::Duration::from_secs(60);
