@@ -120,6 +120,8 @@ const LAG_CHECK: Duration = Duration::from_millis(2);
 /// After working for this long a driver lets the runtime read its sockets. tokio counts polls and not time, so a few busy drivers would delay
 /// the heartbeats of all groups.
 const TURN: Duration = Duration::from_millis(10);
+/// The longest time for which inputs go before the log. No commit is answered meanwhile, and a step may last seconds if it reads a snapshot.
+const MAX_INPUTS_FIRST: Duration = Duration::from_millis(100);
 
 impl Driver {
     /// Returns `None` if the manager has no queue for this group, or has a driver for it.
@@ -256,7 +258,7 @@ impl Driver {
                     self.take_events(event, woken_at).await;
                     let step = woken_at.elapsed();
                     if step >= TURN {
-                        inputs_first_until = woken_at + 2 * step;
+                        inputs_first_until = woken_at + step + step.min(MAX_INPUTS_FIRST);
                     }
                 }
                 Wakeup::Log(None) if self.shell.group.has_left() => return Ok(self.leave()),
