@@ -259,6 +259,19 @@ mod tests {
     }
 
     #[test]
+    fn the_wait_for_another_group_counts_from_the_question_even_if_that_is_late() {
+        let config = AgentConfig { former_lease: Duration::from_millis(1_400), ..without_alice(9) };
+
+        let mut next = Manager::start(config, Some(&owner_of_list()));
+
+        let has_notified = [0, 9_000, 17_500].map(|time| {
+            run_at(&mut next, time);
+            next.sent.contains("fullState=\"true\"")
+        });
+        assert_eq!(has_notified, [false, false, true]);
+    }
+
+    #[test]
     fn a_question_is_repeated_some_time_after_a_failure_or_an_answer_about_other_watches() {
         let unasked = RoutedAnswer::Watches(vec![(999, Some(WatchState::Pending))]);
         for result in [Err(CallFailure::Overloaded), Ok(unasked)] {
