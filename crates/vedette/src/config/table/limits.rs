@@ -172,7 +172,7 @@ limits! {
     relayed: usize => proxy.relayed, default("32768");
     /// Unanswered requests to the upstream of one address, and the same share of their bytes: 480; trusted_peers are exempt.
     /// Metric: vedette_dispatcher_queue_full_total{queue="relayed_of_source"}.
-    relayed_per_source: usize => proxy.relayed_per_source, default("4096"), reloadable();
+    relayed_per_source: usize => proxy.relayed_per_source, default("8192"), reloadable();
     /// Simultaneous DNS queries: the next one waits.
     dns_lookups: usize => dispatcher.lookups, default("16"), read_by(Reader::DISPATCHER_AND_MANAGER);
     /// Cached DNS answers: the least recently used are removed.
