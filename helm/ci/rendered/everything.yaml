@@ -595,13 +595,13 @@
 +          annotations:
 +            summary: "{{ $labels.pod }} has reached a limit ({{ $labels.limit }}) and refused requests"
 +            runbook_url: https://runbooks.example.com/vedette#vedettelimitreached
-+        - record: namespace:vedette_pbxs_down:many
++        - record: vedette:pbxs_down:many
 +          # The PBXs that are down, if they are more than 20 and more than a tenth of all. They then have one alert in place of one each.
 +          expr: |
 +            max by (namespace) (sum by (namespace, pod, kind) (vedette_work_failing{kind="pbx"}) or vedette_dispatcher_pbxs_silent)
 +            > clamp_min(max by (namespace) (vedette_pbx_configured) / 10, 20)
 +        - alert: VedetteManyPbxsDown
-+          expr: namespace:vedette_pbxs_down:many
++          expr: vedette:pbxs_down:many
 +          for: 1m
 +          labels: {severity: warning}
 +          annotations:
@@ -615,7 +615,7 @@
 +              or on (namespace, pbx) sum by (namespace, pbx, link) (
 +                label_replace(label_replace(vedette_work_failing{kind="pbx"}, "pbx", "$1", "name", "(.+)"), "link", "settings", "", "")
 +              ) > 0
-+            ) unless on (namespace) namespace:vedette_pbxs_down:many
++            ) unless on (namespace) vedette:pbxs_down:many
 +          for: 1m
 +          labels: {severity: warning}
 +          annotations:
@@ -631,7 +631,7 @@
 +        - alert: VedetteUpstreamDown
 +          expr: |
 +            count by (namespace, upstream) (vedette_dispatcher_upstreams_live{upstream!~"default|[0-9]+"} == 0)
-+            unless on (namespace) namespace:vedette_pbxs_down:many
++            unless on (namespace) vedette:pbxs_down:many
 +          for: 1m
 +          labels: {severity: warning}
 +          annotations:
