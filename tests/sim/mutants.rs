@@ -35,7 +35,7 @@ fn an_accepted_end_of_subscription_from_an_older_epoch_is_found() {
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn subscriptions_that_are_not_scanned_after_a_snapshot_are_found() {
-    is_found(Mutant::SnapshotUnscanned, presence, Rule::OneOwner, 1_869);
+    is_found(Mutant::SnapshotUnscanned, presence, Rule::OneOwner, 13_809);
 }
 
 #[test]
