@@ -208,7 +208,7 @@ impl Authoriser {
                 return Ok(CheckedResponse::denial(&invalid.to_string()));
             }
         };
-        let priority = wait.priority(&request);
+        let priority = self.priority(&request, wait);
         let arrived_at = Instant::now();
         let until = arrived_at + wait.longest(&request);
         if let Some(call) = self.covering_call(&request, priority) {
@@ -404,6 +404,17 @@ impl Authoriser {
         }
     }
 
+    fn priority(&self, request: &AuthorisationRequest, wait: RequestWait) -> CallPriority {
+        if wait.is_background {
+            let is_reported = self.state.lock().cache.is_reported(&request.account);
+            return if is_reported { CallPriority::Reported } else { CallPriority::Background };
+        }
+        match request.method {
+            Method::Subscribe if request.proof() != Proof::Dialog => CallPriority::NewKey,
+            Method::Subscribe | Method::Publish | Method::Register => CallPriority::Registration,
+        }
+    }
+
     /// Returns a call of the same account whose answer will probably decide this request too.
     fn covering_call(&self, request: &AuthorisationRequest, priority: CallPriority) -> Option<CallResult> {
         let mut state = self.state.lock();
@@ -496,14 +507,6 @@ impl CallAnswer {
 }
 
 impl RequestWait {
-    fn priority(self, request: &AuthorisationRequest) -> CallPriority {
-        match request.method {
-            _ if self.is_background => CallPriority::Background,
-            Method::Subscribe if request.proof() != Proof::Dialog => CallPriority::NewKey,
-            Method::Subscribe | Method::Publish | Method::Register => CallPriority::Registration,
-        }
-    }
-
     /// Returns the time after which the request is answered without billing.
     fn longest(self, request: &AuthorisationRequest) -> Duration {
         request.timeout().map_or(MAX_WAIT, |timeout| timeout.max(self.max.min(MAX_WAIT)))

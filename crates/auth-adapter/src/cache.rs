@@ -167,6 +167,11 @@ impl Answers {
         self.named_at.insert(hash(account), self.reports);
     }
 
+    /// Returns whether an account was passed to [`Self::forget`] since all answers expired.
+    pub fn is_reported(&self, account: &PresentityKey) -> bool {
+        self.named_at.contains_key(&hash(account))
+    }
+
     /// Removes the answers for an account whose data cannot be interpreted, and may mean a block.
     pub fn note_unclear(&mut self, account: &PresentityKey) {
         self.remove(account);

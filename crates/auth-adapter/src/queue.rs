@@ -3,7 +3,7 @@
 //! After a power failure phones ask faster than any billing system answers. If all calls were made at once, they would time out in
 //! billing's own queue, and a healthy system would look dead to every customer. So calls wait here, where the order can be chosen:
 //!
-//! 1. Calls for clients go before those of the background, which get every eighth turn.
+//! 1. Calls for clients go before those of the background, which get every eighth turn. In the background, reported accounts go first.
 //! 2. Domains take turns, so that a customer does not wait behind the burst of another.
 //! 3. Within a domain, [`CallPriority`] decides, and then the arrival.
 //!
@@ -40,6 +40,9 @@ const BACKGROUND_EVERY: u32 = 8;
 pub struct CallQueue<T> {
     length: usize,
     for_clients: Lanes<T>,
+    /// Apart from the other background: a check of all accounts has calls of hundreds of domains waiting, and a blocked customer would
+    /// get one turn in each round.
+    reported: Lanes<T>,
     background: Lanes<T>,
     shares: DomainShares,
     /// The turns of clients since the last turn of the background.
@@ -64,6 +67,8 @@ pub enum CallPriority {
     /// REGISTER, and what keeps a working phone working: PUBLISH and refreshes.
     Registration,
     NewKey,
+    /// No client waits for the answer, but billing has reported the account, which may be blocked.
+    Reported,
     /// No client waits for the answer.
     Background,
 }
@@ -93,6 +98,7 @@ impl<T> CallQueue<T> {
         CallQueue {
             length: rules.length,
             for_clients: Lanes::new(),
+            reported: Lanes::new(),
             background: Lanes::new(),
             shares: DomainShares::default(),
             client_turns: 0,
@@ -136,10 +142,11 @@ impl<T> CallQueue<T> {
         if self.in_flight.count() >= self.in_flight.limit() {
             return None;
         }
-        let is_background_due =
-            self.client_turns + 1 >= BACKGROUND_EVERY && !self.background.calls.is_empty();
+        let background =
+            if self.reported.calls.is_empty() { &mut self.background } else { &mut self.reported };
+        let is_background_due = self.client_turns + 1 >= BACKGROUND_EVERY && !background.calls.is_empty();
         let (call, since) = if is_background_due || self.for_clients.calls.is_empty() {
-            let next = self.background.pop(&mut self.shares)?;
+            let next = background.pop(&mut self.shares)?;
             self.client_turns = 0;
             next
         } else {
@@ -177,6 +184,7 @@ impl<T> CallQueue<T> {
     fn lanes(&mut self, priority: CallPriority) -> &mut Lanes<T> {
         match priority {
             CallPriority::Registration | CallPriority::NewKey => &mut self.for_clients,
+            CallPriority::Reported => &mut self.reported,
             CallPriority::Background => &mut self.background,
         }
     }

@@ -89,8 +89,10 @@ impl<T> Adapter<T> {
         if let Some(Found::Fresh(answer, left)) = self.cache.find(&request, Instant(now)) {
             return self.answer(sender, answer.repeated(left));
         }
+        let is_background = priority == AuthorisationPriority::Background;
         let priority = match request.method {
-            _ if priority == AuthorisationPriority::Background => CallPriority::Background,
+            _ if is_background && self.cache.is_reported(&request.account) => CallPriority::Reported,
+            _ if is_background => CallPriority::Background,
             Method::Subscribe if request.proof() != Proof::Dialog => CallPriority::NewKey,
             _ => CallPriority::Registration,
         };

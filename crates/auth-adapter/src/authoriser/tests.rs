@@ -665,6 +665,20 @@ async fn a_phone_moves_an_equal_call_of_the_background_up() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_check_of_a_reported_account_goes_before_the_other_background_and_behind_phones() {
+    let tested = Tested::with(Rules { in_flight: 1, ..rules() }, [Step::CheckedResponse(10, verify(1))]);
+    tested.change("blocked");
+
+    let asked = [("u1", true), ("u2", true), ("blocked", true), ("phone", false)];
+    let asked = asked.map(|(account, is_background)| {
+        tested.authoriser.authorise_with(message(account), RequestWait { max: MAX_WAIT, is_background })
+    });
+    futures_util::future::join_all(asked).await;
+
+    assert_eq!(tested.called(), ["u1", "phone", "blocked", "u2"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_manager_that_does_not_wait_is_answered_within_its_deadline_and_its_call_is_not_made() {
     let tested = Tested::with(Rules { in_flight: 1, ..rules() }, [Step::CheckedResponse(200, verify(1))]);
     let began = Instant::now();
