@@ -58,7 +58,7 @@ fn change(
     told: &str,
     change: impl FnOnce(&mut Customer),
 ) -> Result<String, String> {
-    let mut customers = billing.customers();
+    let mut customers = billing.customers_mut();
     change(customers.find_mut(uri).ok_or_else(|| format!("{uri} is no customer"))?);
     drop(customers);
     billing.changed(told);
@@ -66,7 +66,7 @@ fn change(
 }
 
 fn set_password(billing: &Billing, uri: &str, password: &str) -> Result<String, String> {
-    let mut customers = billing.customers();
+    let mut customers = billing.customers_mut();
     let customer = customers.find_mut(uri).ok_or_else(|| format!("{uri} is no customer"))?;
     password.clone_into(&mut customer.password);
     drop(customers);

@@ -5,7 +5,7 @@
 //! keeps one, and receives the accounts whose cached answers are invalid.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 
 use proto::v1::{
@@ -31,7 +31,7 @@ use super::rules::{self, Secrets};
 pub struct Billing {
     /// Whether each call of `Authorise` is printed.
     pub prints_calls: bool,
-    customers: Mutex<Customers>,
+    customers: RwLock<Customers>,
     secrets: Secrets,
     cache_seconds: u32,
     faults: Mutex<Faults>,
@@ -47,12 +47,15 @@ pub struct Billing {
 const BACKLOG: usize = 256;
 /// The accounts in one message of the list.
 const PIECE: usize = 1000;
+/// The calls that a client may cancel before the server has read them. After a short stall of the server, tonic's default of 20 would close
+/// the connection, and with it the stream of changes.
+const MAX_PENDING_RESETS: usize = 4096;
 
 impl Billing {
     pub fn new(customers: Customers, secrets: Secrets, cache_seconds: u32) -> Billing {
         Billing {
             prints_calls: false,
-            customers: Mutex::new(customers),
+            customers: RwLock::new(customers),
             secrets,
             cache_seconds,
             faults: Mutex::default(),
@@ -93,8 +96,43 @@ impl Billing {
         turn + Duration::from_millis(faults.delay_ms)
     }
 
-    pub fn customers(&self) -> MutexGuard<'_, Customers> {
-        self.customers.lock().expect("no thread panics while it holds the customers")
+    /// Returns the messages of a list of accounts.
+    fn list(&self, request: ListAccountsRequest) -> Result<Vec<ListedAccounts>, Status> {
+        let faults = self.faults();
+        if faults.fail {
+            return Err(Status::unavailable("told to fail"));
+        }
+        let ListAccountsRequest { accounts: requested, domains } = request;
+        let is_partial = !requested.is_empty() && faults.lie != Some(Lie::FirstContract);
+        let has_whole_domains = is_partial && !domains.is_empty();
+        let mut accounts = if is_partial {
+            self.customers().listed_among(&requested, &domains)
+        } else {
+            self.customers().listed()
+        };
+        if let Some(lie) = faults.lie {
+            lie.twist_list(&requested, &mut accounts)?;
+        }
+        let mut pieces: Vec<_> = accounts
+            .chunks(PIECE)
+            .map(|piece| ListedAccounts { accounts: piece.to_vec(), is_partial, has_whole_domains })
+            .collect();
+        // A stream without a message would be a whole list without accounts.
+        if pieces.is_empty() {
+            pieces.push(ListedAccounts { accounts: Vec::new(), is_partial, has_whole_domains });
+        }
+        if let Some(lie) = faults.lie {
+            lie.twist_pieces(&mut pieces);
+        }
+        Ok(pieces)
+    }
+
+    pub fn customers(&self) -> RwLockReadGuard<'_, Customers> {
+        self.customers.read().expect("no thread panics while it holds the customers")
+    }
+
+    pub fn customers_mut(&self) -> RwLockWriteGuard<'_, Customers> {
+        self.customers.write().expect("no thread panics while it holds the customers")
     }
 
     pub fn faults(&self) -> Faults {
@@ -115,6 +153,7 @@ impl Billing {
 pub async fn serve(listener: TcpListener, billing: Arc<Billing>) -> Result<(), tonic::transport::Error> {
     let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
     Server::builder()
+        .http2_max_pending_accept_reset_streams(Some(MAX_PENDING_RESETS))
         .add_service(AuthServer::new(Service(billing.clone())))
         .add_service(AccountListServer::new(Service(billing)))
         .serve_with_incoming(incoming)
@@ -131,33 +170,10 @@ impl AccountList for Service {
         &self,
         request: Request<ListAccountsRequest>,
     ) -> Result<Response<Self::ListAccountsStream>, Status> {
-        let billing = &self.0;
-        let faults = billing.faults();
-        if faults.fail {
-            return Err(Status::unavailable("told to fail"));
-        }
-        let ListAccountsRequest { accounts: requested, domains } = request.into_inner();
-        let is_partial = !requested.is_empty() && faults.lie != Some(Lie::FirstContract);
-        let has_whole_domains = is_partial && !domains.is_empty();
-        let mut accounts = if is_partial {
-            billing.customers().listed_among(&requested, &domains)
-        } else {
-            billing.customers().listed()
-        };
-        if let Some(lie) = faults.lie {
-            lie.twist_list(&requested, &mut accounts)?;
-        }
-        let mut pieces: Vec<_> = accounts
-            .chunks(PIECE)
-            .map(|piece| ListedAccounts { accounts: piece.to_vec(), is_partial, has_whole_domains })
-            .collect();
-        // A stream without a message would be a whole list without accounts.
-        if pieces.is_empty() {
-            pieces.push(ListedAccounts { accounts: Vec::new(), is_partial, has_whole_domains });
-        }
-        if let Some(lie) = faults.lie {
-            lie.twist_pieces(&mut pieces);
-        }
+        let billing = self.0.clone();
+        // A large list takes longer than a call may wait, so it is made beside the threads that answer calls.
+        let listing = tokio::task::spawn_blocking(move || billing.list(request.into_inner()));
+        let pieces = listing.await.map_err(|error| Status::internal(error.to_string()))??;
         Ok(Response::new(tokio_stream::iter(pieces.into_iter().map(Ok).collect::<Vec<_>>())))
     }
 }

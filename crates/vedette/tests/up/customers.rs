@@ -64,12 +64,12 @@ async fn an_account_that_is_not_reported_yet_counts_for_the_tenant_of_its_new_do
     let has_person = |address| server.ctl(&["--json", "people", "list"]).contains(address);
     until("the first list", || has_person("alice@vedette.test"));
     let first = account("zoe@new.test", "newcomer");
-    *billing.customers() = customers(&first);
+    *billing.customers_mut() = customers(&first);
     billing.changed("sip:zoe@new.test");
     until("the first customer", || has_person("zoe@new.test"));
 
     let shared = account("a@shared.test", "newcomer") + &account("b@shared.test", "globex");
-    *billing.customers() = customers(&(first + &shared));
+    *billing.customers_mut() = customers(&(first + &shared));
     billing.changed("sip:a@shared.test");
 
     let problem = "shared.test are not served: they name different tenants";
