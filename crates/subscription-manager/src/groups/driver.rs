@@ -220,7 +220,7 @@ impl Driver {
             let is_done = || self.agent.is_idle() && self.shell.group.is_erased();
             let done_at = Instant::now();
             if stop_at.is_some_and(|at| is_done() || done_at >= at) {
-                return Ok(self.events);
+                return Ok(self.end());
             }
             worked += done_at - woken_at;
             if worked >= TURN {
@@ -266,7 +266,7 @@ impl Driver {
                     bail!("the log of group {group} failed; the messages before this one have the reason")
                 }
                 Wakeup::Input(Some(input)) => self.take_inputs(input),
-                Wakeup::Input(None) => return Ok(self.events),
+                Wakeup::Input(None) => return Ok(self.end()),
                 Wakeup::Signal(event) => {
                     if event == Signal::Shutdown {
                         stop_at = Some(woken_at + DRAIN);
@@ -612,6 +612,12 @@ impl Driver {
         self.shell.history.report(self.agent.applied());
         self.gauges.show(&AgentCounts::default(), 0);
         self.shell.demux.with_router(|router, now| router.remove_agent(self.shell.group.id(), now));
+        self.end()
+    }
+
+    /// Frees the agent on another thread. That takes a second for half a million subscriptions, and here it would stop the heartbeats, so a
+    /// leader would be voted out before it can transfer the leadership.
+    fn end(self) -> GroupEvents {
         let Driver { agent, events, .. } = self;
         runtime::allocator::spawn_large(move || drop(agent));
         events
