@@ -86,6 +86,8 @@ pub struct LogSample {
 
 #[derive(Clone, Copy, Debug)]
 pub struct FollowerSample {
+    /// The number of the follower's start.
+    pub incarnation: u64,
     /// The index of the last record that the follower has acknowledged.
     pub stored: u64,
     /// When the newest message was sent that the follower has answered.
@@ -115,6 +117,7 @@ pub enum MemberPace {
 /// How late a member has been, and whether it has its duty.
 #[derive(Debug, Default)]
 struct MemberHistory {
+    incarnation: u64,
     lateness: u32,
     calm_ticks: u32,
     /// The last hold-down, in ticks; 0 if there was none lately.
@@ -132,6 +135,7 @@ impl MemberProgress {
         if self.samples.is_empty() {
             for (node, follower) in &sample.followers {
                 let history = self.followers.entry(*node).or_default();
+                history.follow_restart(follower.incarnation);
                 history.lateness = if follower.is_much_slower { SUSPECTED_LATENESS } else { 0 };
                 // The former leader has resigned. Without a hold-down it would get the group back as soon as its fault pauses.
                 if follower.is_much_slower && role.followed == Some(*node) {
@@ -147,6 +151,7 @@ impl MemberProgress {
         let mut changed = Vec::new();
         for (node, follower) in &sample.followers {
             let history = self.followers.entry(*node).or_default();
+            history.follow_restart(follower.incarnation);
             let was_held_down = history.lost_for.is_some();
             history.record(follower_pace(follower, earlier, sample, &role.voters));
             if history.lost_for.is_some() != was_held_down {
@@ -220,6 +225,14 @@ impl MemberHistory {
                 self.lengthen_hold_down();
             }
             None => {}
+        }
+    }
+
+    /// Begins again with the shortest hold-down after a restart. A manager with a large state is behind at each start, so a few restarts
+    /// would otherwise keep it out of service for the longest hold-down.
+    fn follow_restart(&mut self, incarnation: u64) {
+        if std::mem::replace(&mut self.incarnation, incarnation) != incarnation {
+            self.hold_down = if self.lost_for.is_some() { MIN_HOLD_DOWN } else { 0 };
         }
     }
 
@@ -376,6 +389,26 @@ mod tests {
     }
 
     #[test]
+    fn a_follower_that_is_behind_at_each_start_has_the_shortest_hold_down_each_time() {
+        let mut group = TestedGroup::new();
+
+        let hold_downs = [1, 2, 3].map(|incarnation| {
+            group.run(100, |sample| {
+                lacks_records(sample);
+                tested(sample).incarnation = incarnation;
+            });
+            let mut ticks = 0;
+            while group.progress.is_held_down(TESTED) {
+                group.run(1, |sample| tested(sample).incarnation = incarnation);
+                ticks += 1;
+            }
+            ticks
+        });
+
+        assert_eq!(hold_downs, [24; 3]);
+    }
+
+    #[test]
     fn a_follower_that_was_down_has_no_hold_down() {
         let mut group = TestedGroup::new();
 
@@ -511,6 +544,7 @@ mod tests {
                 let LogSample { at, end, .. } = self.log;
                 self.log = LogSample { at: at + TICK, committed: end + 1, end: end + 1 };
                 let follower = FollowerSample {
+                    incarnation: 0,
                     stored: end,
                     answered: Some(at),
                     is_silent: false,

@@ -109,7 +109,9 @@ impl RaftGroup {
         let own_time = speeds.commit_time(self.node(), voters).unwrap_or_default();
         let is_slow = |time: Option<Duration>| time.is_some_and(|time| is_much_slower(time, own_time));
         let lacks_answers = state.last_heard(node).is_none_or(|at| at.elapsed() >= lease);
+        let topology = self.0.network.peers.local.topology();
         FollowerSample {
+            incarnation: topology.members.get(&node).map_or(0, |member| member.incarnation),
             stored: stored.map_or(0, |id| id.index),
             answered: state.acknowledged_by(leader_id, node),
             // On a slow disk the first append of a term takes seconds, and heartbeats begin only after it. That member is not down.

@@ -44,6 +44,7 @@ impl Log {
             // The model answers a heartbeat at once, so the newest answer is that to the heartbeat of one round trip ago.
             let heard_at = if self.is_answered(leader, node, network) { now } else { replica.heard_at[node] };
             let sample = FollowerSample {
+                incarnation: self.replicas[node].origin.1,
                 stored: replica.matched[node],
                 answered: Some(instant(heard_at.saturating_sub(network.added_round_trip(leader, node)))),
                 is_silent: now - heard_at >= LEASE && !is_slow(speeds.sync(node_id(node))),
