@@ -41,8 +41,10 @@ use crate::snapshots::{SnapshotData, Snapshots};
 
 /// Pause after a snapshot could not be written.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
-/// Applying an entry takes about as long as reading this many bytes of a snapshot, besides its commands.
+/// Applying an entry takes about as long as applying this many bytes of commands, besides its own commands.
 const ENTRY_COST: u64 = 1024;
+/// Applying a byte of commands takes about as long as reading this many bytes of a snapshot.
+const COMMAND_COST: u64 = 4;
 
 pub struct Applier {
     proposals: Arc<Proposals>,
@@ -136,10 +138,10 @@ enum NotBuilt {
 }
 
 impl Tail {
-    /// Returns whether applying this part of the log again takes at least half as long as reading a snapshot of this size. A
-    /// snapshot after a fixed part of the log would cost more the larger the state is.
+    /// Returns whether applying this part of the log again takes at least as long as reading a snapshot of this size. A snapshot
+    /// after a fixed part of the log would cost more the larger the state is.
     fn is_worth(self, snapshot_bytes: u64) -> bool {
-        2 * (self.bytes + ENTRY_COST * self.entries) >= snapshot_bytes
+        COMMAND_COST * (self.bytes + ENTRY_COST * self.entries) >= snapshot_bytes
     }
 }
 
@@ -550,11 +552,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_snapshot_waits_until_the_log_since_the_last_one_has_half_of_its_cost() {
+    fn a_snapshot_waits_until_the_log_since_the_last_one_has_its_cost() {
         let tail = Tail { entries: 10_000, bytes: 3 << 20 };
 
         assert!(tail.is_worth(0) && tail.is_worth(20 << 20));
         assert!(!tail.is_worth(400 << 20));
-        assert!(Tail { bytes: 200 << 20, ..tail }.is_worth(400 << 20));
+        assert!(Tail { bytes: 100 << 20, ..tail }.is_worth(400 << 20));
     }
 }

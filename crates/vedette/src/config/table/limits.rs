@@ -231,8 +231,8 @@ limits! {
     /// Uncommitted commands, per group: 503.
     /// Metric: vedette_log_proposals_refused_total.
     proposals: usize => cluster.proposals, default("16384"), not_zero();
-    /// Log entries between two snapshots. With a large state there are more, until a start would need half as long for the entries as for
-    /// the snapshot.
+    /// Log entries between two snapshots. With a large state there are more, until a start would need as long for the entries as for the
+    /// snapshot.
     /// Metric: vedette_log_snapshots_written_total.
     snapshot_every: u64 => cluster.snapshot_every, default("10000");
     /// Log entries kept behind a snapshot: a manager that lags further gets the snapshot.
