@@ -52,8 +52,9 @@ const OUTAGE: Duration = Duration::from_secs(5);
 pub(crate) const AFTER_OUTAGE: Duration = timeouts::above(Duration::from_secs(40), TRANSACTION_LIFETIME);
 /// Interval at which an owner commits what it delivered.
 const DELIVERED_EVERY: Duration = Duration::from_secs(1);
-/// Subscriptions moved by one TakeOver command, so that it takes some milliseconds. Few in tests, so that they have several.
-const SUBSCRIPTIONS_PER_TAKEOVER: usize = if mutants::SIMULATED { 2 } else { 3_000 };
+/// Subscriptions moved by one TakeOver command, which takes about 20 ms. A change waits for several commands on its way to a watcher. Few in
+/// tests, so that they have several.
+const SUBSCRIPTIONS_PER_TAKEOVER: usize = if mutants::SIMULATED { 2 } else { 1_000 };
 /// TakeOver commands at a time, so that one is replicated while the managers apply the other.
 const MAX_PENDING_TAKEOVERS: usize = 2;
 /// A node without a lease for this time refuses requests. That is longer than an election, so the node has lost the

@@ -53,8 +53,9 @@ const MANAGERS_SETTLE: Duration = Duration::from_millis(700);
 const DISPATCHERS_SETTLE: Duration = Duration::from_millis(300);
 /// Subscriptions checked in one step (every 100 ms): a million take 20 s.
 const CHECKED_PER_STEP: usize = 5_000;
-/// Subscriptions moved in one step.
-const MOVED_PER_STEP: usize = 1_000;
+/// Subscriptions moved to one manager in one step, which takes a quarter of its core. With more, a busy manager falls behind the log and
+/// loses its lease, and the lamps that it has just got wait.
+const MOVED_PER_STEP: usize = 500;
 /// Passes that skip subscriptions with a pending NOTIFY. After them such subscriptions are moved too.
 const MAX_SKIPPING_PASSES: u32 = 3;
 /// Pause before skipped subscriptions are checked again.
@@ -172,11 +173,11 @@ impl Ownership {
     /// Returns the next subscriptions to move, by their new manager. `after` is `None` at the end of a pass.
     fn misplaced(&mut self, cx: &mut Context<'_>) -> BTreeMap<NodeId, Vec<SubscriptionId>> {
         let mut moves = BTreeMap::new();
-        let mut found = 0;
+        let mut is_full = false;
         let mut after = None;
         let mut skipped = self.skipped;
         for (checked, (id, subscription)) in cx.shard.subscriptions_after(self.after).enumerate() {
-            if checked == CHECKED_PER_STEP || found == MOVED_PER_STEP {
+            if checked == CHECKED_PER_STEP || is_full {
                 self.after = after;
                 self.skipped = skipped;
                 return moves;
@@ -204,8 +205,9 @@ impl Ownership {
                 skipped = true;
                 continue;
             }
-            moves.entry(assigned).or_insert_with(Vec::new).push(id);
-            found += 1;
+            let gained = moves.entry(assigned).or_insert_with(Vec::new);
+            gained.push(id);
+            is_full = gained.len() == MOVED_PER_STEP;
         }
         self.after = None;
         self.skipped = skipped;
