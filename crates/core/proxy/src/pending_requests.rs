@@ -295,6 +295,11 @@ impl PendingRequests {
 
     /// Sends the requests of a manager to other managers, because its connection broke.
     pub fn lost(&mut self, manager: ManagerId, healths: &ManagerHealths, now: Instant) {
+        // The others now take over the subscriptions of this manager. A failed attempt to connect finds no request, and must not slow a
+        // burst down for as long as the manager is gone.
+        if self.entries.values().any(|entry| entry.awaits(manager)) {
+            self.queue.slow_down();
+        }
         self.advance_all(|entry| entry.record_lost_connection(manager), healths, now);
     }
 

@@ -10,8 +10,9 @@
 //! 3. Within a source REGISTERs go before SUBSCRIBEs, and then the oldest request. A request with credentials counts as older by half of
 //!    [`MAX_WAIT`], so the answer to a challenge does not wait through the whole queue again.
 //!
-//! The number of turns follows the managers: each response in time adds a turn, and each time-out removes one. With a fixed number, managers
-//! that lack the CPU time would get new requests faster than they answer, until their pings are late and all connections are closed.
+//! The number of turns follows the managers, like the window of TCP. Each response adds a turn. A request without a response in time, or
+//! the loss of a manager, takes these turns back, and they return only slowly. With a fixed number, managers that lack the CPU time would
+//! always have a second of requests waiting, and every change of a lamp would wait behind them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -35,8 +36,10 @@ pub(super) struct BurstQueue {
     bytes: usize,
     subscribes: usize,
     turns: DomainTurns,
-    /// The turns of a domain above [`MIN_TURNS`].
-    earned_turns: usize,
+    /// The turns of a domain above [`MIN_TURNS`], in parts of [`RESPONSES_PER_TURN`].
+    earned_parts: usize,
+    /// [`Self::slow_down`] was called during this burst.
+    is_slowed: bool,
     /// The requests that have a turn. A turn ends with the request or with its first time-out, so a silent manager or group cannot stop the
     /// queue. A request that waits for billing does not time out, so its domain moves at the pace of billing.
     turn_holders: BTreeMap<Key, DomainHash>,
@@ -91,6 +94,9 @@ pub(super) const MIN_TURNS: usize = 32;
 /// The most turns of one domain: enough to fill an entry of the log, and half of the questions that a manager may have at billing
 /// (`limits.questions`).
 pub(super) const MAX_TURNS: usize = 512;
+/// The responses that add a turn after [`BurstQueue::slow_down`]. The turns then double in about 20 round trips, which outlasts a takeover.
+const RESPONSES_PER_TURN: usize = 32;
+const MAX_PARTS: usize = (MAX_TURNS - MIN_TURNS) * RESPONSES_PER_TURN;
 /// The sender gives up after 32 s (RFC 3261, Timer F), and must get its 503 before that.
 pub(super) const MAX_WAIT: Duration = timeouts::below(Duration::from_secs(28), TRANSACTION_LIFETIME);
 
@@ -113,7 +119,7 @@ impl BurstQueue {
 
     /// Removes the next request, if its domain may begin a turn.
     pub fn pop(&mut self) -> Option<(Key, DomainHash)> {
-        let domain = self.turns.next(&self.domains, MIN_TURNS + self.earned_turns)?;
+        let domain = self.turns.next(&self.domains, MIN_TURNS + self.earned_parts / RESPONSES_PER_TURN)?;
         let arrival = self.domains.get_mut(&domain)?.take_turn()?;
         Some((self.remove(arrival)?, domain))
     }
@@ -138,17 +144,29 @@ impl BurstQueue {
     pub fn end_turn(&mut self, key: Key, end: TurnEnd) {
         let Some(domain) = self.turn_holders.remove(&key) else { return };
         self.turns.end(domain);
-        self.earned_turns = match end {
+        match end {
             // The answers of a quiet time say nothing about the next burst.
-            _ if self.turn_holders.is_empty() && self.waiting.is_empty() => 0,
-            TurnEnd::Answered => (self.earned_turns + 1).min(MAX_TURNS - MIN_TURNS),
-            TurnEnd::Unanswered => self.earned_turns.saturating_sub(1),
-        };
+            _ if self.is_quiet() => {
+                self.earned_parts = 0;
+                self.is_slowed = false;
+            }
+            TurnEnd::Answered => {
+                let parts = if self.is_slowed { 1 } else { RESPONSES_PER_TURN };
+                self.earned_parts = (self.earned_parts + parts).min(MAX_PARTS);
+            }
+            TurnEnd::Unanswered => self.slow_down(),
+        }
+    }
+
+    /// Leaves the present burst its first turns, because the managers are busy or are about to be.
+    pub fn slow_down(&mut self) {
+        self.earned_parts = 0;
+        self.is_slowed = !self.is_quiet();
     }
 
     #[cfg(test)]
     pub fn earn_all_turns(&mut self) {
-        self.earned_turns = MAX_TURNS - MIN_TURNS;
+        self.earned_parts = MAX_PARTS;
     }
 
     pub fn len(&self) -> usize {
@@ -165,6 +183,10 @@ impl BurstQueue {
 
     pub fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    fn is_quiet(&self) -> bool {
+        self.turn_holders.is_empty() && self.waiting.is_empty()
     }
 
     fn remove(&mut self, arrival: u64) -> Option<Key> {

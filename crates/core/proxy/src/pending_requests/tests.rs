@@ -553,6 +553,28 @@ fn a_burst_begins_with_few_turns_and_each_response_adds_one() {
 }
 
 #[test]
+fn after_the_loss_of_a_manager_a_burst_has_its_first_turns_and_32_responses_add_one() {
+    let mut pending = with_queue(1_000);
+
+    pending.lost(order()[0], &all(Live), START);
+    (0..MAX_TURNS).for_each(|number| _ = pending.answered(Key(number as u128), START));
+    pending.send_queued(&all(Live), START);
+
+    assert_eq!(pending.queued(), 1_000 - MIN_TURNS - MAX_TURNS / 32);
+}
+
+#[test]
+fn a_manager_that_stays_unreachable_does_not_slow_a_burst_down() {
+    let mut pending = with_queue(1_000);
+
+    pending.lost(order()[1], &all(Live), START);
+    pending.answered(Key(0), START);
+    pending.send_queued(&all(Live), START);
+
+    assert_eq!(pending.queued(), 999);
+}
+
+#[test]
 fn managers_that_answer_nothing_in_time_get_few_further_requests() {
     let mut pending = with_queue(1_000);
 
