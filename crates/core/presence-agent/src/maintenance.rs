@@ -1,7 +1,6 @@
 //! Proposes the commands that no client asks for: `Boot`, `Expire`, `TakeOver` and `Delivered`.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::time::Duration;
 
 use placement::{MemberLease, NodeId, PresentityKey, Slot, timeouts};
@@ -43,8 +42,6 @@ struct Takeover {
     next_slot: u16,
     /// Commands that are pending.
     proposed: usize,
-    /// When the last command was proposed.
-    proposed_at: Option<Instant>,
     /// How far the recent changes were searched for watchers that wait.
     seen: usize,
 }
@@ -60,8 +57,6 @@ const DELIVERED_EVERY: Duration = Duration::from_secs(1);
 const SUBSCRIPTIONS_PER_TAKEOVER: usize = if mutants::SIMULATED { 2 } else { 1_000 };
 /// TakeOver commands at a time, so that one is replicated while the managers apply the other.
 const MAX_PENDING_TAKEOVERS: usize = 2;
-/// The longest pause between two TakeOver commands. NOTIFYs may wait for a cause that lasts, such as a dispatcher that lags.
-const MAX_TAKEOVER_PAUSE: Duration = Duration::from_millis(400);
 /// A node without a lease for this time refuses requests. That is longer than an election, so the node has lost the
 /// majority.
 const CUT_OFF: Duration = timeouts::FAILOVER;
@@ -199,8 +194,7 @@ impl Maintenance {
         survivors
     }
 
-    /// Proposes the TakeOver of the next slots of the manager `lost`, if that is due. Each call proposes at most one, so that two commands do
-    /// not share an entry and take twice as long to apply.
+    /// Proposes the TakeOver of the next slots of the manager `lost`, unless it must wait for earlier commands.
     fn propose_takeover(
         &mut self,
         cx: &mut Context<'_>,
@@ -210,12 +204,20 @@ impl Maintenance {
         notifier: &Notifier,
     ) {
         let takeover = self.taking_over.entry(lost).or_default();
-        let slots =
-            takeover.next_slots(cx.shard, lost, notifier.due_notify(cx.now.monotonic), cx.now.monotonic);
+        let from_slot = takeover.next_slot;
+        // Each call proposes one command, so that two commands do not share an entry and take twice as long to apply. A new round from
+        // slot 0 waits for all commands of the last round, which probably leave nothing to move.
+        if takeover.proposed > 0 && (from_slot == 0 || takeover.proposed == MAX_PENDING_TAKEOVERS) {
+            return;
+        }
         debug_assert!(
             !survivors.contains(&lost),
             "a takeover gives nothing to a manager whose lease has ended"
         );
+        takeover.proposed += 1;
+        let to_slot = cx.shard.slots_of(lost, from_slot, SUBSCRIPTIONS_PER_TAKEOVER);
+        // After the last slot begin again: the manager may have got subscriptions in earlier slots meanwhile.
+        takeover.next_slot = if to_slot < Slot::COUNT { to_slot } else { 0 };
         let ranks = survivors.iter().filter_map(|node| rank_of(cx.config, *node, silences));
         let ranks: Vec<_> = ranks.map(|rank| rank.0).collect();
 
@@ -230,7 +232,6 @@ impl Maintenance {
                 cx.outbox.propose(Waiting::Nothing, Kind::MoveSubscriptions(moves));
             }
         }
-        let Some(Range { start: from_slot, end: to_slot }) = slots else { return };
         debug!(
             target: TARGET,
             group = %cx.config.group,
@@ -251,38 +252,6 @@ impl Maintenance {
             to_slot: to_slot.into(),
         };
         cx.outbox.propose(Waiting::TakeOver(lost), Kind::TakeOver(take));
-    }
-}
-
-impl Takeover {
-    /// Returns the slots of the next command if that is due, and counts the command as pending.
-    fn next_slots(
-        &mut self,
-        shard: &Shard,
-        lost: NodeId,
-        notify_wait: Duration,
-        now: Instant,
-    ) -> Option<Range<u16>> {
-        if !self.is_due(notify_wait, now) {
-            return None;
-        }
-        self.proposed += 1;
-        self.proposed_at = Some(now);
-        let from_slot = self.next_slot;
-        let to_slot = shard.slots_of(lost, from_slot, SUBSCRIPTIONS_PER_TAKEOVER);
-        // After the last slot begin again: the manager may have got subscriptions in earlier slots meanwhile.
-        self.next_slot = if to_slot < Slot::COUNT { to_slot } else { 0 };
-        Some(from_slot..to_slot)
-    }
-
-    /// `notify_wait` is the time for which the oldest NOTIFY of this leader has waited.
-    fn is_due(&self, notify_wait: Duration, now: Instant) -> bool {
-        // A new round from slot 0 waits for all commands of the last round, which probably leave nothing to move.
-        let max_pending = if self.next_slot == 0 { 1 } else { MAX_PENDING_TAKEOVERS };
-        // Watchers with a change are moved out of turn, so the other moves are less urgent than NOTIFYs. Without the pause they would take
-        // half of a busy leader's time, and the lamps of its watchers would wait for seconds.
-        let pause = (2 * notify_wait).min(MAX_TAKEOVER_PAUSE);
-        self.proposed < max_pending && self.proposed_at.is_none_or(|at| at + pause <= now)
     }
 }
 
@@ -347,21 +316,4 @@ pub(crate) fn propose_boot(outbox: &mut Outbox, env: &Environment, from_slot: u1
         is_only_group: env.slots.groups().len() == 1,
     };
     outbox.propose(Waiting::Boot, Kind::Boot(boot));
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_takeover_pauses_while_notifies_wait_but_never_stops() {
-        let start = Instant(1_000);
-        let takeover = Takeover { next_slot: 7, proposed_at: Some(start), ..Takeover::default() };
-
-        let pauses = [0, 100, 60_000].map(|wait| {
-            (0..).find(|pause| takeover.is_due(Duration::from_millis(wait), Instant(start.0 + pause)))
-        });
-
-        assert_eq!(pauses, [Some(0), Some(200), Some(400)]);
-    }
 }
