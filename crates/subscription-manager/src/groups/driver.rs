@@ -624,12 +624,13 @@ impl Driver {
     }
 }
 
-/// Returns how many NOTIFYs and retransmissions may follow: while inputs wait, one for two inputs that were handled.
+/// Returns how many NOTIFYs and retransmissions may follow: while inputs wait, three for four inputs that were handled.
 ///
 /// Each NOTIFY brings a response. A driver that sends faster than it reads fills its own queue with these responses. Pings and requests
-/// would wait behind them, and Timer E would retransmit NOTIFYs that are answered, each copy with another response.
+/// would wait behind them, and Timer E would retransmit NOTIFYs that are answered, each copy with another response. With fewer NOTIFYs, a
+/// burst of SUBSCRIBEs would keep the queue full and use them all up, and the changes for other customers would wait for seconds.
 fn allowed_notifies(waiting_inputs: usize, handled_inputs: usize) -> usize {
-    if waiting_inputs > BATCH { NOTIFIES.min(handled_inputs / 2) } else { NOTIFIES }
+    if waiting_inputs > BATCH { NOTIFIES.min(handled_inputs * 3 / 4) } else { NOTIFIES }
 }
 
 fn agent_config(
@@ -676,7 +677,7 @@ mod tests {
             let allowed = allowed_notifies(waiting, handled);
             sent += allowed;
             waiting += allowed;
-            assert!(turn < 500 || waiting <= BATCH + NOTIFIES, "{waiting} inputs in turn {turn}");
+            assert!(turn < 800 || waiting <= BATCH + NOTIFIES, "{waiting} inputs in turn {turn}");
             handled = if turn % 3 == 0 { waiting.min(BATCH) } else { 0 };
             waiting -= handled;
         }
