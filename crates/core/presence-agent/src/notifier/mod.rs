@@ -530,6 +530,7 @@ impl Notifier {
         let Some(presentity) = cx.shard.presentity(key) else { return };
         if self.scan.is_some() {
             self.scan_first(presentity.watchers.iter().copied());
+            self.scan_first(self.lists.watchers.lists_of(key));
         }
         for &id in &presentity.watchers {
             let subscription = || cx.shard.subscription(id);
