@@ -31,8 +31,7 @@ pub struct Servers {
     configured: Vec<(Arc<UpstreamLink>, AbortHandle)>,
     /// The upstreams that the managers list, by position.
     added: BTreeMap<usize, Added>,
-    /// The last known kind of each listed server.
-    kinds: BTreeMap<String, PbxKind>,
+    pbxs: ListedPbxs,
     /// The cluster is a drill or a held restore. A relayed REGISTER would take the calls of a real phone.
     is_held: bool,
 }
@@ -41,6 +40,21 @@ struct Added {
     server: String,
     link: Arc<UpstreamLink>,
     search: AbortHandle,
+}
+
+/// The last list of the managers, parsed. Each customer may have a PBX, so only the part in which the next list differs is parsed again.
+#[derive(Default)]
+struct ListedPbxs {
+    list: Arc<AddedDomains>,
+    /// For each PBX of `list`; `None` if the PBX is not valid here.
+    parsed: Vec<Option<ParsedPbx>>,
+    /// For each valid PBX, with the last known kind of its server.
+    upstreams: Vec<AddedUpstream>,
+}
+
+struct ParsedPbx {
+    listed_kind: Option<PbxKind>,
+    config: UpstreamConfig,
 }
 
 impl Servers {
@@ -53,7 +67,7 @@ impl Servers {
             config: receiver.reloaded.subscribe(),
             configured: Vec::new(),
             added: BTreeMap::new(),
-            kinds: BTreeMap::new(),
+            pbxs: ListedPbxs::default(),
             is_held: false,
         };
         servers.set_held(receiver.config.starts_held);
@@ -66,7 +80,7 @@ impl Servers {
     /// Applies each reload and each change of `listed`, and cancels `waiting` after the first such change.
     pub async fn run(
         mut self,
-        mut listed: watch::Receiver<Option<AddedDomains>>,
+        mut listed: watch::Receiver<Option<Arc<AddedDomains>>>,
         waiting: CancellationToken,
     ) {
         loop {
@@ -148,22 +162,19 @@ impl Servers {
     }
 
     /// Changes domains and upstreams under one lock, so that no request finds a new domain without its upstream.
-    fn apply(&mut self, listed: &AddedDomains) {
+    fn apply(&mut self, listed: &Arc<AddedDomains>) {
         let receiver = self.receiver.clone();
-        let tls = receiver.config.added_upstream_tls.as_ref();
-        let (mut upstreams, configs): (Vec<_>, Vec<_>) =
-            listed.pbxs.iter().filter_map(|pbx| read(pbx, tls)).unzip();
-        keep_kinds(&mut self.kinds, &mut upstreams);
+        let unlisted = self.pbxs.replace(listed, receiver.config.added_upstream_tls.as_ref());
 
         let mut proxy = receiver.proxy.lock();
         proxy.set_added_domains(&listed.domains);
-        let positions = proxy.set_added_upstreams(&upstreams, receiver.now());
+        let positions = proxy.set_added_upstreams(&self.pbxs.upstreams, receiver.now());
         proxy.set_awaits_upstreams(false);
         // Only now, or the proxy could report a removed PBX as silent once more, and its gauge would stay so.
-        self.remove_unlisted(&upstreams);
+        self.remove_servers(&unlisted);
 
-        // By reference, so that the entries of all PBXs are freed after the lock is released.
-        for ((upstream, config), position) in upstreams.iter().zip(&configs).zip(positions) {
+        let pbxs = self.pbxs.upstreams.iter().zip(self.pbxs.parsed.iter().flatten());
+        for ((upstream, ParsedPbx { config, .. }), position) in pbxs.zip(positions) {
             let AddedUpstream { server, domains, .. } = upstream;
             let Some(position) = position else {
                 warn!(
@@ -186,9 +197,11 @@ impl Servers {
         }
     }
 
-    fn remove_unlisted(&mut self, upstreams: &[AddedUpstream]) {
-        let listed: BTreeSet<_> = upstreams.iter().map(|upstream| upstream.server.as_str()).collect();
-        for (_, removed) in self.added.extract_if(.., |_, added| !listed.contains(added.server.as_str())) {
+    fn remove_servers(&mut self, servers: &BTreeSet<String>) {
+        if servers.is_empty() {
+            return;
+        }
+        for (_, removed) in self.added.extract_if(.., |_, added| servers.contains(&added.server)) {
             info!(upstream = removed.server, "A PBX is removed as an upstream");
             removed.search.abort();
             // A gauge cannot be removed, and a 0 would keep its alert firing.
@@ -197,14 +210,49 @@ impl Servers {
     }
 }
 
-/// Fills in the kinds that a restarted manager has not detected yet. Without its kind a PBX would get another Path and Contact.
-fn keep_kinds(kinds: &mut BTreeMap<String, PbxKind>, upstreams: &mut [AddedUpstream]) {
-    let earlier = std::mem::take(kinds);
-    for upstream in upstreams {
-        upstream.kind = upstream.kind.or_else(|| earlier.get(&upstream.server).copied());
-        if let Some(kind) = upstream.kind {
-            kinds.insert(upstream.server.clone(), kind);
+impl ListedPbxs {
+    /// Takes the next list. Returns the servers that only the former list has.
+    fn replace(&mut self, list: &Arc<AddedDomains>, tls: Option<&Arc<ExternalTls>>) -> BTreeSet<String> {
+        let former = std::mem::replace(&mut self.list, list.clone());
+        let is_same = |(old, new): &(&UpstreamPbx, &UpstreamPbx)| old == new;
+        let first = former.pbxs.iter().zip(&list.pbxs).take_while(is_same).count();
+        let from_end = former.pbxs[first..].iter().rev().zip(list.pbxs[first..].iter().rev());
+        let at_end = from_end.take_while(is_same).count();
+        let replaced = first..former.pbxs.len() - at_end;
+
+        let mut parsed = Vec::new();
+        let mut upstreams = Vec::new();
+        for pbx in &list.pbxs[first..list.pbxs.len() - at_end] {
+            let Some((upstream, config)) = read(pbx, tls) else {
+                parsed.push(None);
+                continue;
+            };
+            parsed.push(Some(ParsedPbx { listed_kind: upstream.kind, config }));
+            upstreams.push(upstream);
         }
+        let valid_before = self.parsed[..first].iter().flatten().count();
+        let valid_replaced = self.parsed[replaced.clone()].iter().flatten().count();
+        let former_kinds = self.kinds_to_keep(&upstreams);
+        self.parsed.splice(replaced, parsed);
+        let removed = self.upstreams.splice(valid_before..valid_before + valid_replaced, upstreams);
+        let mut unlisted: BTreeSet<_> = removed.map(|upstream| upstream.server).collect();
+
+        for (upstream, parsed) in self.upstreams.iter_mut().zip(self.parsed.iter().flatten()) {
+            upstream.kind = parsed.listed_kind.or_else(|| former_kinds.get(&upstream.server).copied());
+            unlisted.remove(&upstream.server);
+        }
+        unlisted
+    }
+
+    /// Returns the last known kinds of the servers that are listed without a kind, here or in `newer`. A restarted manager has not detected
+    /// the kinds yet, and without its kind a PBX would get another Path and Contact.
+    fn kinds_to_keep(&self, newer: &[AddedUpstream]) -> BTreeMap<String, PbxKind> {
+        let listed_kinds = self.parsed.iter().flatten().map(|parsed| parsed.listed_kind);
+        let all = self.upstreams.iter().zip(listed_kinds).chain(newer.iter().map(|new| (new, new.kind)));
+        let without_kind: BTreeSet<_> =
+            all.filter(|(_, kind)| kind.is_none()).map(|(upstream, _)| &upstream.server).collect();
+        let needed = self.upstreams.iter().filter(|upstream| without_kind.contains(&upstream.server));
+        needed.filter_map(|upstream| upstream.kind.map(|kind| (upstream.server.clone(), kind))).collect()
     }
 }
 
@@ -279,11 +327,12 @@ mod tests {
 
     #[test]
     fn a_server_keeps_its_kind_while_it_is_listed() {
-        let mut kinds = BTreeMap::new();
-        let mut list = |server: &str, kind| {
-            let mut upstreams = [AddedUpstream { server: server.into(), kind, ..AddedUpstream::default() }];
-            keep_kinds(&mut kinds, &mut upstreams);
-            upstreams[0].kind
+        let mut pbxs = ListedPbxs::default();
+        let mut list = |server: &str, kind: Option<PbxKind>| {
+            let kind = kind.map_or("", PbxKind::name).to_owned();
+            let pbx = UpstreamPbx { server: server.into(), kind, ..UpstreamPbx::default() };
+            pbxs.replace(&Arc::new(AddedDomains { pbxs: vec![pbx], ..AddedDomains::default() }), None);
+            pbxs.upstreams[0].kind
         };
 
         list("a.test", Some(PbxKind::FreeSwitch));
@@ -291,6 +340,42 @@ mod tests {
         assert_eq!(list("a.test", None), Some(PbxKind::FreeSwitch));
         assert_eq!(list("a.test", Some(PbxKind::Asterisk)), Some(PbxKind::Asterisk));
         assert_eq!([list("b.test", None), list("a.test", None)], [None, None]);
+    }
+
+    #[test]
+    fn each_list_replaces_any_other_and_only_servers_without_an_entry_are_unlisted() {
+        let entries =
+            [("a.test", "1"), ("no server", "2"), ("b.test", "3"), ("a.test", "4"), ("c.test", "5")].map(
+                |(server, domain)| UpstreamPbx {
+                    server: server.into(),
+                    domains: vec![domain.into()],
+                    ..UpstreamPbx::default()
+                },
+            );
+        let subset = |bits: u32| {
+            let chosen = entries.iter().enumerate().filter(|(at, _)| bits & (1 << at) != 0);
+            let pbxs = chosen.map(|(_, pbx)| pbx.clone()).collect();
+            Arc::new(AddedDomains { pbxs, ..AddedDomains::default() })
+        };
+        let servers = |pbxs: &ListedPbxs| -> BTreeSet<_> {
+            pbxs.upstreams.iter().map(|upstream| upstream.server.clone()).collect()
+        };
+        assert!(read(&entries[1], None).is_none());
+
+        for (first, second) in (0..32).flat_map(|first| (0..32).map(move |second| (first, second))) {
+            let mut pbxs = ListedPbxs::default();
+            pbxs.replace(&subset(first), None);
+            let before = servers(&pbxs);
+
+            let unlisted = pbxs.replace(&subset(second), None);
+
+            let (upstreams, configs): (Vec<_>, Vec<_>) =
+                subset(second).pbxs.iter().filter_map(|pbx| read(pbx, None)).unzip();
+            let destinations = pbxs.parsed.iter().flatten().map(|parsed| parsed.config.destination.domain());
+            assert_eq!(pbxs.upstreams, upstreams);
+            assert!(destinations.eq(configs.iter().map(|config| config.destination.domain())));
+            assert_eq!(unlisted, &before - &servers(&pbxs));
+        }
     }
 
     #[test]

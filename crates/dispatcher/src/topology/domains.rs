@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use proto::v1::{AddedDomains, FollowDomainsRequest, UpstreamPbx};
+use proto::v1::{AddedDomains, FollowDomainsRequest};
 use rpc::v1::people_client::PeopleClient;
 use tls::InternalTls;
 use tokio::sync::watch;
@@ -39,7 +39,7 @@ struct Opened {
 struct Lists {
     cluster: u64,
     version: u64,
-    by_manager: BTreeMap<String, Vec<UpstreamPbx>>,
+    by_manager: BTreeMap<String, Arc<AddedDomains>>,
 }
 
 /// Sends each different list to `listed`, which has `None` until the first list is known.
@@ -47,7 +47,7 @@ pub async fn follow(
     cluster: Arc<Cluster>,
     internal_tls: InternalTls,
     request: impl Fn() -> FollowDomainsRequest,
-    listed: watch::Sender<Option<AddedDomains>>,
+    listed: watch::Sender<Option<Arc<AddedDomains>>>,
 ) {
     let mut members = cluster.members();
     let mut lists = Lists::default();
@@ -65,7 +65,7 @@ pub async fn follow(
             addresses = vec![address];
         } else if cluster.level() < UPSTREAMS_LEVEL {
             let is_held = placement::ClusterId(cluster.id()).is_drill();
-            listed.send_replace(Some(AddedDomains { is_held, ..AddedDomains::default() }));
+            listed.send_replace(Some(Arc::new(AddedDomains { is_held, ..AddedDomains::default() })));
         }
         let id = cluster.id();
         let request = request();
@@ -73,8 +73,6 @@ pub async fn follow(
             let Opened { address, first, mut changes } = opened;
             let mut take = |added| {
                 let merged = lists.merge(id, &address, added);
-                // The version rises with each log-in, so every turn would make the proxy read the same list again.
-                let merged = merged.map(|merged| AddedDomains { version: 0, ..merged });
                 if merged.is_some() && *listed.borrow() != merged {
                     listed.send_replace(merged);
                 }
@@ -92,32 +90,33 @@ pub async fn follow(
 impl Lists {
     /// Returns a manager's list with the PBXs that only other managers list; `None` if the list is outdated. The settings of managers
     /// differ during a rolling restart, and a PBX in those settings must not come and go with each turn.
-    fn merge(&mut self, cluster: u64, manager: &str, mut added: AddedDomains) -> Option<AddedDomains> {
+    fn merge(&mut self, cluster: u64, manager: &str, mut added: AddedDomains) -> Option<Arc<AddedDomains>> {
+        // The version rises with each log-in, so with the version every turn would make the proxy read the same list again.
+        let version = std::mem::take(&mut added.version);
         // A manager of a drill may have a production address in its settings, and then production sends the list.
         if placement::ClusterId(cluster).is_drill() && !added.is_held {
-            return Some(AddedDomains { is_held: true, pbxs: Vec::new(), ..added });
+            return Some(Arc::new(AddedDomains { is_held: true, pbxs: Vec::new(), ..added }));
         }
         // A cluster that was restored from a backup has an older catalogue.
-        if cluster != self.cluster || added.version > self.version {
-            *self = Lists { cluster, version: added.version, by_manager: BTreeMap::new() };
-        } else if added.version < self.version {
+        if cluster != self.cluster || version > self.version {
+            *self = Lists { cluster, version, by_manager: BTreeMap::new() };
+        } else if version < self.version {
             return None;
         }
         self.by_manager.remove(manager);
-        let own = added.pbxs.clone();
-        if self.by_manager.is_empty() {
-            self.by_manager.insert(manager.to_owned(), own);
-            return Some(added);
-        }
-        let mut domains: BTreeSet<_> = own.iter().flat_map(|pbx| &pbx.domains).collect();
-        for pbx in self.by_manager.values().flatten() {
-            if !pbx.domains.iter().any(|domain| domains.contains(domain)) {
-                domains.extend(&pbx.domains);
-                added.pbxs.push(pbx.clone());
+        let own = Arc::new(added);
+        let mut merged = own.clone();
+        if !self.by_manager.is_empty() {
+            let mut domains: BTreeSet<_> = own.pbxs.iter().flat_map(|pbx| &pbx.domains).collect();
+            for pbx in self.by_manager.values().flat_map(|other| &other.pbxs) {
+                if !pbx.domains.iter().any(|domain| domains.contains(domain)) {
+                    domains.extend(&pbx.domains);
+                    Arc::make_mut(&mut merged).pbxs.push(pbx.clone());
+                }
             }
         }
         self.by_manager.insert(manager.to_owned(), own);
-        Some(added)
+        Some(merged)
     }
 }
 
@@ -150,6 +149,8 @@ async fn open(address: String, request: FollowDomainsRequest, internal_tls: &Int
 
 #[cfg(test)]
 mod tests {
+    use proto::v1::UpstreamPbx;
+
     use super::*;
 
     #[test]
