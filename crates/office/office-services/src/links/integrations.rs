@@ -3,7 +3,7 @@
 //! Whether an entry can run depends on this manager's networks, certificates and DNS, so it is derived here and not in the catalogue. The
 //! drivers of all groups follow the entries. A change touches only its own entries and domains, and a follower asks which these are.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -39,6 +39,8 @@ pub struct Integrations {
     known: watch::Sender<KnownPbxs>,
     /// The same entries without those of suspended tenants; empty during a hold.
     running: watch::Sender<Arc<IntegrationEntries>>,
+    /// The entries from which `running` was derived; empty during a hold.
+    source_of_running: Arc<Mutex<Arc<IntegrationEntries>>>,
 }
 
 #[derive(Clone, Default)]
@@ -73,6 +75,14 @@ pub struct LocatedPbx {
     _stops_lookups: Arc<DropGuard>,
 }
 
+/// The PBXs to which dispatchers relay. Those of suspended tenants are among them, because they carry emergency calls.
+#[derive(Default)]
+pub struct UpstreamList {
+    entries: Arc<IntegrationEntries>,
+    /// By whether the entry is stored, and then by its key. That is the order of [`Layered::iter`].
+    pbxs: BTreeMap<(bool, String), UpstreamPbx>,
+}
+
 #[derive(Clone, Default)]
 struct Sources {
     catalogue: Arc<CatalogueDocuments>,
@@ -101,6 +111,7 @@ impl Integrations {
             known,
             entries: Arc::default(),
             running: watch::Sender::default(),
+            source_of_running: Arc::default(),
         };
         integrations.change(|entries| {
             for (settings, connector) in integrations.connector_settings.iter() {
@@ -282,7 +293,9 @@ impl Integrations {
         let mut entries = self.entries.lock();
         change(Arc::make_mut(&mut *entries));
         gauge!(PBXS).set((entries.pbxs.in_settings.len() + entries.pbxs.added_count()) as f64);
-        let running = if self.egress.hold().is_some() { Arc::default() } else { entries.without_suspended() };
+        let source = if self.egress.hold().is_some() { Arc::default() } else { entries.clone() };
+        let former_source = std::mem::replace(&mut *self.source_of_running.lock(), source.clone());
+        let running = source.without_suspended(&former_source, &self.running.borrow());
         self.running.send_replace(running);
     }
 
@@ -350,6 +363,13 @@ impl IntegrationEntries {
         self.pbxs.iter().filter_map(|(_, entry)| entry.runnable.as_ref().ok())
     }
 
+    /// Returns the domain of a stored PBX that names no other domain. `None` also if the entry is not from exactly this document.
+    pub fn only_named_domain(&self, key: &PresentityKey, document: &Bytes) -> Option<&String> {
+        let entry = self.pbxs.stored.get(document_kinds::pbx_domain(key)?)?;
+        let pbx = &entry.runnable.as_ref().ok()?.checked;
+        (entry.document == document && !pbx.has_several_domains()).then_some(&pbx.settings.domain)
+    }
+
     /// Reads all entries.
     pub fn host_index(&self) -> HostIndex {
         HostIndex::new(self.usable_pbxs().map(|other| (&*other.checked, &*other.domains)))
@@ -361,19 +381,6 @@ impl IntegrationEntries {
         // At a switch with several domains, the users under the address of the switch belong to none of them.
         hosts.fallback.take_if(|_| pbx.has_several_domains());
         hosts
-    }
-
-    /// Returns the PBXs to which dispatchers relay. Those of suspended tenants are among them, because they carry emergency calls.
-    pub fn upstreams(&self) -> Vec<UpstreamPbx> {
-        self.usable_pbxs().filter_map(LocatedPbx::upstream).collect()
-    }
-
-    /// Returns whether [`Self::upstreams`] has the same result as for `before`.
-    pub fn has_same_upstreams(&self, before: &IntegrationEntries) -> bool {
-        self.pbxs.changed_since(&before.pbxs).all(|key| {
-            let (now, then) = (self.usable(key), before.usable(key));
-            now.and_then(LocatedPbx::upstream) == then.and_then(LocatedPbx::upstream)
-        })
     }
 
     /// Returns the domains whose PBX may differ from that in `before`.
@@ -391,28 +398,62 @@ impl IntegrationEntries {
             .filter_map(|entry| StoredConnector::read(&entry.document)?.settings().ok())
     }
 
-    /// An entry that also serves other tenants runs on for their domains.
-    fn without_suspended(self: &Arc<Self>) -> Arc<IntegrationEntries> {
+    /// An entry that also serves other tenants runs on for their domains. `ran` is the result for `before`, and keeps the PBXs that no
+    /// change concerns. Otherwise each change would cost all followers a look at all suspended tenants.
+    fn without_suspended(
+        self: &Arc<Self>,
+        before: &IntegrationEntries,
+        ran: &IntegrationEntries,
+    ) -> Arc<IntegrationEntries> {
         if self.suspended.is_empty() {
             return self.clone();
         }
-        let mut running = IntegrationEntries::clone(self);
+        let mut running = IntegrationEntries {
+            connectors: self.connectors.clone(),
+            pbxs: ran.pbxs.clone(),
+            pbx_keys: ran.pbx_keys.clone(),
+            suspended: self.suspended.clone(),
+        };
         for (name, entry) in self.connectors.iter() {
             let domains = entry.runnable.as_ref().map(Connector::domains).unwrap_or_default();
             if !domains.is_empty() && domains.iter().all(|domain| self.suspended.contains(domain)) {
                 running.connectors.remove(name);
             }
         }
-        for domain in self.suspended.iter() {
-            let Some(key) = self.pbx_keys.get(domain) else { continue };
-            running.pbx_keys.remove(domain);
-            if running.usable(key).is_some_and(|pbx| pbx.domains.len() > 1) {
-                running.set_serves(key, domain, false);
-            } else {
-                running.pbxs.remove(key);
-            }
+
+        let mut domains: BTreeSet<_> = self.pbx_keys.changed_since(&before.pbx_keys).collect();
+        if !Arc::ptr_eq(&self.suspended, &before.suspended) {
+            domains.extend(self.suspended.symmetric_difference(&before.suspended).map(String::as_str));
+        }
+        let mut keys: BTreeSet<_> = self.pbxs.changed_since(&before.pbxs).collect();
+        for domain in domains {
+            let key = self.pbx_keys.get(domain);
+            keys.extend(key.into_iter().chain(before.pbx_keys.get(domain)).map(String::as_str));
+            copy_entry(&mut running.pbx_keys, domain, key.filter(|_| !self.suspended.contains(domain)));
+        }
+        for key in keys {
+            copy_entry(&mut running.pbxs.in_settings, key, self.pbxs.in_settings.get(key));
+            copy_entry(&mut running.pbxs.stored, key, self.pbxs.stored.get(key));
+            running.withdraw_suspended(key);
         }
         Arc::new(running)
+    }
+
+    /// Takes the suspended domains from an entry, and removes an entry that has no other domain.
+    fn withdraw_suspended(&mut self, key: &str) {
+        let Some(domains) = self.usable(key).map(|pbx| pbx.domains.clone()) else {
+            if self.suspended.contains(key) {
+                self.pbxs.remove(key);
+            }
+            return;
+        };
+        let suspended: Vec<_> = domains.intersection(&self.suspended).cloned().collect();
+        if !suspended.is_empty() && suspended.len() == domains.len() {
+            return self.pbxs.remove(key);
+        }
+        for domain in suspended {
+            self.set_serves(key, &domain, false);
+        }
     }
 
     /// Returns the domains that the entries had or claim which have changed since `former`.
@@ -484,6 +525,27 @@ impl IntegrationEntries {
     }
 }
 
+impl UpstreamList {
+    /// Reads the entries that have changed since the last call. Returns whether an upstream has changed.
+    pub fn update(&mut self, entries: &Arc<IntegrationEntries>) -> bool {
+        let before = std::mem::replace(&mut self.entries, entries.clone());
+        let mut has_changed = false;
+        for key in BTreeSet::from_iter(entries.pbxs.changed_since(&before.pbxs)) {
+            let former = self.pbxs.remove(&(!before.pbxs.is_in_settings(key), key.to_owned()));
+            let upstream = entries.usable(key).and_then(LocatedPbx::upstream);
+            has_changed |= upstream != former;
+            if let Some(upstream) = upstream {
+                self.pbxs.insert((!entries.pbxs.is_in_settings(key), key.to_owned()), upstream);
+            }
+        }
+        has_changed
+    }
+
+    pub fn to_vec(&self) -> Vec<UpstreamPbx> {
+        self.pbxs.values().cloned().collect()
+    }
+}
+
 impl LocatedPbx {
     fn upstream(&self) -> Option<UpstreamPbx> {
         let settings = &self.checked.settings;
@@ -514,6 +576,13 @@ impl Sources {
 
 fn in_settings<T>(runnable: T) -> Integration<T> {
     Integration { document: Bytes::new(), runnable: Ok(runnable) }
+}
+
+fn copy_entry<T: Clone>(entries: &mut NameMap<T>, name: &str, entry: Option<&T>) {
+    match entry {
+        Some(entry) => entries.insert(name.to_owned(), entry.clone()),
+        None => entries.remove(name),
+    }
 }
 
 /// Checks only a new or changed document. Otherwise the entry stays, so that its connections and subscriptions go on.
@@ -638,7 +707,7 @@ pub mod tests {
         known.set_detected_kind(&known.entries().pbx("a.test").unwrap(), PbxKind::FreeSwitch);
         known.set_served_domains(&served(&["a.test", "b.test"]));
 
-        let upstreams = known.entries().upstreams();
+        let upstreams = upstreams_of(&known);
         assert_eq!(upstreams[0].domains, ["a.test", "b.test"]);
         assert_eq!(upstreams[0].kind, "freeswitch");
         assert_eq!(known.entries().pbx("b.test").unwrap().settings.domain, "a.test");
@@ -679,7 +748,7 @@ pub mod tests {
 
         assert_eq!(running.borrow().usable_pbxs().count(), 0);
         assert_eq!(running.borrow().connectors.iter().count(), 1);
-        assert_eq!(known.entries().upstreams().len(), 1);
+        assert_eq!(upstreams_of(&known).len(), 1);
         known.set_suspended(&Arc::default());
         assert!(running.borrow().pbx("a.test").is_some());
     }
@@ -688,8 +757,7 @@ pub mod tests {
     async fn an_entry_takes_its_domain_from_the_switch_and_gives_it_back() {
         let known = known(&[]);
         known.set_served_domains(&served(&["a.test", "b.test", "c.test"]));
-        let domains =
-            || -> Vec<_> { known.entries().upstreams().iter().map(|pbx| pbx.domains.join(" ")).collect() };
+        let domains = || -> Vec<_> { upstreams_of(&known).iter().map(|pbx| pbx.domains.join(" ")).collect() };
         store_pbx(&known, "a.test", r#", "domains": ["*"]"#);
 
         store_pbx(&known, "b.test", "");
@@ -716,11 +784,84 @@ pub mod tests {
         known.set_suspended(&Arc::new(["c7.test".to_owned()].into()));
 
         assert_eq!(Vec::from_iter(running.borrow().changed_domains(&first)), ["c7.test", "new.test"]);
-        let before_lookup = known.entries();
-        known.change_pbx(&before_lookup.pbx("new.test").unwrap(), |pbx| pbx.resolved = Some(Arc::default()));
-        assert!(
-            known.entries().has_same_upstreams(&before_lookup) && !before_lookup.has_same_upstreams(&first)
-        );
+        let second = running.borrow().clone();
+        let mut upstreams = UpstreamList::default();
+        assert!(upstreams.update(&known.entries()));
+
+        known.change_pbx(&second.pbx("new.test").unwrap(), |pbx| pbx.resolved = Some(Arc::default()));
+
+        assert_eq!(Vec::from_iter(running.borrow().changed_domains(&second)), ["new.test"]);
+        assert!(!upstreams.update(&known.entries()));
+    }
+
+    #[tokio::test]
+    async fn after_any_changes_the_running_pbxs_and_the_upstreams_follow_from_the_entries() {
+        let known = known(&[]);
+        let all = ["a.test", "b.test", "c.test", "d.test"];
+        let mut upstreams = UpstreamList::default();
+        let mut random = 1_usize;
+
+        for _ in 0..2_000 {
+            random = (random * 75 + 74) % 65_537;
+            let domain = all[random / 8 % 4];
+            let chosen = all.into_iter().enumerate().filter(|(at, _)| random & (32 << at) != 0);
+            let some: Vec<_> = chosen.map(|(_, domain)| domain).collect();
+            match random % 8 {
+                0 => store_pbx(&known, domain, ""),
+                1 => store_pbx(&known, domain, r#", "domains": ["*"]"#),
+                2 => store_pbx(&known, domain, r#", "domains": ["d.test"]"#),
+                3 => store(&known, document_kinds::pbx_key(domain), DocumentKind::Pbx, b"unreadable"),
+                4 => store(&known, document_kinds::pbx_key(domain), DocumentKind::Pbx, b""),
+                5 => known.set_served_domains(&served(&some)),
+                6 => known.set_suspended(&Arc::new(some.into_iter().map(str::to_owned).collect())),
+                _ => {
+                    let mut pbxs = Pbxs::clone(&self::known(&[]).pbx_settings());
+                    if some.len() > 2 {
+                        let sent = br#"{"server": "127.0.0.2", "upstream": true}"#;
+                        let pbx = StoredPbx::new("a.test", sent, None, PbxAuthor::Operator).unwrap();
+                        pbxs.add(pbx.settings()).unwrap();
+                    }
+                    known.set_pbx_settings(&pbxs);
+                }
+            }
+
+            let entries = known.entries();
+            let running = known.changes().borrow().clone();
+            let sent = upstreams.to_vec();
+            let has_changed = upstreams.update(&entries);
+            let expected: Vec<_> = entries.usable_pbxs().filter_map(LocatedPbx::upstream).collect();
+            assert_eq!(upstreams.to_vec(), expected);
+            assert_eq!(has_changed, sent != expected);
+            for domain in all {
+                let key = entries.pbx_keys.get(domain).filter(|_| !entries.suspended.contains(domain));
+                assert_eq!(running.pbx_keys.get(domain), key);
+                let active = entries.usable(domain).map(|pbx| &*pbx.domains - &*entries.suspended);
+                let runs_for = running.usable(domain).map(|pbx| BTreeSet::clone(&pbx.domains));
+                assert_eq!(runs_for, active.filter(|domains| !domains.is_empty()));
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn an_entry_has_an_only_domain_unless_it_names_more_or_is_from_another_document() {
+        let known = known(&[]);
+        store_pbx(&known, "a.test", "");
+        store_pbx(&known, "b.test", r#", "domains": ["c.test"]"#);
+        let entries = known.entries();
+
+        let only = |domain: &str, document_of: &str| {
+            let document = &entries.pbxs.stored[document_of].document;
+            entries.only_named_domain(&document_kinds::pbx_key(domain), document).map(String::as_str)
+        };
+
+        assert_eq!(only("a.test", "a.test"), Some("a.test"));
+        assert_eq!([only("b.test", "b.test"), only("a.test", "b.test")], [None, None]);
+    }
+
+    fn upstreams_of(known: &Integrations) -> Vec<UpstreamPbx> {
+        let mut upstreams = UpstreamList::default();
+        upstreams.update(&known.entries());
+        upstreams.to_vec()
     }
 
     fn store_pbx(known: &Integrations, domain: &str, more: &str) {

@@ -1,12 +1,14 @@
 //! Detects the kind of each upstream whose entry states none, such as that of `--pbx`.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use tokio::time::sleep;
 use tracing::{debug, info};
 
-use crate::links::integrations::LocatedPbx;
+use crate::links::integrations::{IntegrationEntries, LocatedPbx};
 use crate::links::pbx_client::known_sender;
 use crate::state::{OfficeApi, OfficeLink};
 
@@ -17,11 +19,22 @@ pub async fn run(link: OfficeLink) {
     let Ok(api) = link.api() else { return };
     let mut changes = api.integrations.changes();
     let mut dispatchers = api.pbx_client.dispatchers();
+    let mut entries = Arc::<IntegrationEntries>::default();
+    // The keys of the entries whose kind is not known.
+    let mut unknown = BTreeSet::new();
     loop {
-        let entries = changes.borrow_and_update().clone();
-        let unknown: Vec<_> =
-            entries.usable_pbxs().filter(|pbx| pbx.checked.settings.upstream && pbx.kind.is_none()).collect();
-        let detections: Vec<_> = unknown.iter().map(|pbx| detect(api, pbx)).collect();
+        let before = std::mem::replace(&mut entries, changes.borrow_and_update().clone());
+        for key in entries.pbxs.changed_since(&before.pbxs) {
+            if entries.usable(key).is_some_and(|pbx| pbx.checked.settings.upstream && pbx.kind.is_none()) {
+                unknown.insert(key.to_owned());
+            } else {
+                unknown.remove(key);
+            }
+        }
+        // The DNS lookups of a removed PBX end only with the last clone of its entry.
+        drop(before);
+        let detections: Vec<_> =
+            unknown.iter().filter_map(|key| entries.usable(key)).map(|pbx| detect(api, pbx)).collect();
         join_all(detections).await;
         tokio::select! {
             Ok(()) = changes.changed() => {}

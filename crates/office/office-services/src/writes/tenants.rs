@@ -86,7 +86,15 @@ pub fn documents_of(
         return Err(rpc::retry_soon("the upgrade is still moving documents"));
     }
     let mut own = Vec::new();
+    let entries = api.integrations.entries();
     for (key, kind, stored) in catalogue.documents().iter() {
+        // Each customer may have a PBX, and the entries have these documents parsed already.
+        if kind == DocumentKind::Pbx
+            && let Some(only) = entries.only_named_domain(key, &stored.document)
+            && !domains.contains(only)
+        {
+            continue;
+        }
         let (title, named) = named_domains(key, kind, &stored.document).unwrap_or_default();
         let inside = named.iter().filter(|domain| domains.contains(&connectors::normalized(domain))).count();
         if 0 < inside && inside < named.len() {

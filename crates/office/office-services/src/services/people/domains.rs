@@ -1,16 +1,29 @@
 //! The part of the catalogue that dispatchers follow: the added domains, and the PBXs that are upstreams.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use catalogue::DomainTable;
+use catalogue::{DomainTable, Tenancy};
 use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream};
 use proto::v1::AddedDomains;
 use tokio_stream::wrappers::WatchStream;
 use tonic::Status;
 
-use crate::links::integrations::IntegrationEntries;
+use crate::links::integrations::{IntegrationEntries, UpstreamList};
 use crate::state::OfficeApi;
+
+/// What one follower has received.
+#[derive(Default)]
+struct SentList {
+    served: DomainTable,
+    /// The added domains of `served`.
+    domains: Vec<String>,
+    upstreams: UpstreamList,
+    suspended: Arc<BTreeSet<String>>,
+    /// `None` before the first message.
+    is_held: Option<bool>,
+}
 
 /// Returns a complete message as soon as this manager has the catalogue, and another after each change.
 pub fn follow(api: &OfficeApi) -> BoxStream<'static, Result<AddedDomains, Status>> {
@@ -21,39 +34,53 @@ pub fn follow(api: &OfficeApi) -> BoxStream<'static, Result<AddedDomains, Status
     let of_entries = WatchStream::from_changes(integrations.changes()).map(|_| true);
     let changes = stream::select(of_catalogue, of_entries).take_while(|is_open| std::future::ready(*is_open));
 
-    let mut sent: Option<AddedDomains> = None;
-    let mut read: Option<(DomainTable, Arc<IntegrationEntries>, bool)> = None;
+    let mut sent = SentList::default();
     let mut next = move || {
         // The entries are derived before the catalogue is published, so they are read after it.
         let tenancy = catalogue.borrow().as_ref()?.tenancy.clone();
-        let entries = integrations.entries();
-        let is_held = integrations.egress.hold().is_some();
-        // Most changes of the catalogue concern a person or a log-in, and must not cost a list of all customers.
-        let is_unchanged = read.as_ref().is_some_and(|(domains, former, was_held)| {
-            domains.is_same(tenancy.served()) && entries.has_same_upstreams(former) && *was_held == is_held
-        });
-        if is_unchanged
-            && sent.as_ref().is_some_and(|sent| sent.suspended.iter().eq(&**tenancy.suspended_domains()))
-        {
-            return None;
-        }
-        let added = AddedDomains {
-            version: tenancy.catalogue.version(),
-            domains: tenancy.served().added().cloned().collect(),
-            pbxs: if is_held { Vec::new() } else { entries.upstreams() },
-            suspended: tenancy.suspended_domains().iter().cloned().collect(),
-            is_held,
-        };
-        read = Some((tenancy.served().clone(), entries, is_held));
-        if sent.as_ref().is_some_and(|sent| {
-            sent.domains == added.domains
-                && sent.pbxs == added.pbxs
-                && sent.is_held == added.is_held
-                && sent.suspended == added.suspended
-        }) {
-            return None;
-        }
-        Some(sent.insert(added).clone())
+        sent.update(&tenancy, &integrations.entries(), integrations.egress.hold().is_some())
     };
     changes.filter_map(move |_| std::future::ready(next().map(Ok))).boxed()
+}
+
+impl SentList {
+    /// Returns the next message; `None` if only its version would differ from the last message. Most changes of the catalogue concern a
+    /// person or a log-in, and must not cost a list of all customers.
+    fn update(
+        &mut self,
+        tenancy: &Tenancy,
+        entries: &Arc<IntegrationEntries>,
+        is_held: bool,
+    ) -> Option<AddedDomains> {
+        let mut has_changed = self.is_held.replace(is_held) != Some(is_held);
+        has_changed |= self.upstreams.update(&if is_held { Arc::default() } else { entries.clone() });
+        has_changed |= self.suspended != *tenancy.suspended_domains();
+        self.suspended = tenancy.suspended_domains().clone();
+        if !self.served.is_same(tenancy.served()) {
+            self.served = tenancy.served().clone();
+            let domains: Vec<_> = self.served.added().cloned().collect();
+            has_changed |= domains != self.domains;
+            self.domains = domains;
+        }
+        has_changed.then(|| AddedDomains {
+            version: tenancy.catalogue.version(),
+            domains: self.domains.clone(),
+            pbxs: self.upstreams.to_vec(),
+            suspended: self.suspended.iter().cloned().collect(),
+            is_held,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_empty_list_is_sent_once_and_again_when_a_hold_begins() {
+        let mut sent = SentList::default();
+        let mut sends = |is_held| sent.update(&Tenancy::default(), &Arc::default(), is_held).is_some();
+
+        assert_eq!([sends(false), sends(false), sends(true), sends(true)], [true, false, true, false]);
+    }
 }
