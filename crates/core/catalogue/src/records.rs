@@ -158,6 +158,13 @@ impl Catalogue {
         self.person(name).filter(|person| person.erasure == 0 && !person.is_missing)
     }
 
+    /// Returns the domains in which a person has a name with this user part. Reads no other names.
+    pub fn domains_with_user(&self, user: &str) -> Vec<String> {
+        let prefix = format!("{user}@");
+        let from = self.names.range::<PresentityKey, _>(PresentityKey::restored(&prefix)..);
+        from.map_while(|(name, _)| name.as_str().strip_prefix(&prefix)).map(str::to_owned).collect()
+    }
+
     /// Returns the name of the person with this address; `None` if the catalogue has no name.
     pub fn name_of(&self, address: &str) -> Option<String> {
         self.present(address).map(|person| person.name).filter(|name| !name.is_empty())

@@ -30,6 +30,8 @@ pub struct Tenancy {
     domains: DomainTable,
     /// The domains of the tenants that are suspended or being removed.
     suspended: Arc<BTreeSet<String>>,
+    /// The names of the stored tenants that are being removed.
+    removing: Arc<BTreeSet<String>>,
     /// The name of the tenant of each mail domain that the operator has given.
     pub(crate) mail_domains: Arc<BTreeMap<String, String>>,
 }
@@ -63,6 +65,14 @@ impl Tenancy {
                 Arc::make_mut(&mut self.suspended).remove(&domain);
             } else if !is_active && !self.is_suspended(&domain) {
                 Arc::make_mut(&mut self.suspended).insert(domain);
+            }
+        }
+        for name in self.catalogue.tenants().changed_since(before.catalogue.tenants()) {
+            let standing = self.catalogue.tenants().get(name).map(Tenant::standing);
+            if standing == Some(TenantStanding::Removing) {
+                Arc::make_mut(&mut self.removing).insert(name.to_owned());
+            } else if self.removing.contains(name) {
+                Arc::make_mut(&mut self.removing).remove(name);
             }
         }
         let has_other_mail_domains = self
@@ -538,6 +548,15 @@ mod tests {
             with(&tenancy, &request("beta", &["acme.test"])).unwrap_err().fault,
             "acme.test belongs to the tenant acme"
         );
+    }
+
+    #[test]
+    fn the_domains_with_a_user_are_those_of_addresses_and_aliases_with_exactly_that_user() {
+        let zoe = Person { addresses: vec!["zoe@other.test".into()], ..person("zoe@lab.test") };
+        let tenancy = applied(&company(), Kind::SetPerson(zoe));
+
+        assert_eq!(tenancy.catalogue.domains_with_user("zoe"), ["lab.test", "other.test"]);
+        assert!(tenancy.catalogue.domains_with_user("zo").is_empty());
     }
 
     #[test]

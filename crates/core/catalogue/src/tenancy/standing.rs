@@ -45,9 +45,8 @@ impl Tenancy {
 
     /// Returns the tenants that are being removed, each with the domains that it really has.
     pub fn removals(&self) -> impl Iterator<Item = (&Tenant, Vec<String>)> {
-        let removing = self.catalogue.tenants().values().filter(|tenant| {
-            tenant.standing() == TenantStanding::Removing && !self.is_in_settings(&tenant.name)
-        });
+        let names = self.removing.iter().filter(|name| !self.is_in_settings(name));
+        let removing = names.filter_map(|name| self.catalogue.tenants().get(name));
         removing.map(|tenant| (tenant, self.own_domains(&tenant.name)))
     }
 
@@ -206,7 +205,7 @@ mod tests {
 
         let mut next = with(&tenancy, &request("acme", &["acme.test"])).unwrap();
 
-        assert!(!next.is_suspended("acme.test"));
+        assert!(!next.is_suspended("acme.test") && next.removals().next().is_none());
         assert!(next.catalogue.apply(step, 0).is_err());
     }
 

@@ -34,8 +34,12 @@ impl Tenancy {
     /// Returns the changes that record a count, each for a command of its own. There are none if no figure of the day rises.
     pub fn record_usage(&self, counted: &[DomainUsage], now: u64) -> Vec<CatalogueChange> {
         let mut tenants = BTreeMap::new();
-        for name in self.tenant_names() {
-            let domains = self.own_domains(name);
+        for name in self.possible_names() {
+            let mut domains = self.tenant_domains(name);
+            if domains.is_empty() {
+                continue;
+            }
+            domains.retain(|domain| self.tenant_of(domain) == Some(name));
             let usage = TenantUsage {
                 tenant: name.to_owned(),
                 people: u32::try_from(self.catalogue.invoiced_in(&domains)).unwrap_or(u32::MAX),

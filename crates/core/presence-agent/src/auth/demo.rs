@@ -23,7 +23,10 @@ pub fn password(user: &str) -> String {
 pub fn open_in_catalogue(tenancy: &Tenancy) -> Vec<PresentityKey> {
     let is_open =
         |address: &String| public_account(tenancy, address).is_some_and(|account| !account.is_blocked);
-    addresses(tenancy).filter(is_open).map(|address| PresentityKey::restored(&address)).collect()
+    // Not all served domains: this runs at each change of a customer, and few customers have such users.
+    let domains: Vec<_> = USERS.iter().flat_map(|user| tenancy.catalogue.domains_with_user(user)).collect();
+    let domains = tenancy.served().among(&domains);
+    addresses(domains.iter()).filter(is_open).map(|address| PresentityKey::restored(&address)).collect()
 }
 
 /// Returns the denial of a demo account in a cluster with a PBX.
@@ -51,7 +54,7 @@ pub(crate) fn denial(env: &Environment, question: &AuthorisationRequest) -> Opti
 
 /// Returns the demo accounts of all served domains.
 pub(crate) fn accounts(env: &Environment) -> Vec<PresentityKey> {
-    let demo = addresses(&env.tenancy).filter(|address| is_demo_account(env, address));
+    let demo = addresses(env.tenancy.served().iter()).filter(|address| is_demo_account(env, address));
     demo.map(|address| PresentityKey::restored(&address)).collect()
 }
 
@@ -73,6 +76,6 @@ fn public_account(tenancy: &Tenancy, address: &str) -> Option<SipAccount> {
     (md5 == ha1(Algorithm::Md5, user, domain, &password(user))).then_some(account)
 }
 
-fn addresses(tenancy: &Tenancy) -> impl Iterator<Item = String> {
-    tenancy.served().iter().flat_map(|domain| USERS.map(|user| format!("{user}@{domain}")))
+fn addresses<'a>(domains: impl Iterator<Item = &'a String>) -> impl Iterator<Item = String> {
+    domains.flat_map(|domain| USERS.map(|user| format!("{user}@{domain}")))
 }
