@@ -134,7 +134,12 @@ impl Agent {
         self.grants.tick(cx);
         self.progress.publish(cx);
         let erases = leading.is_some() && now.has_lease() && !is_taking_over;
-        self.erasure.tick(cx, erases, &self.progress);
+        // One `Erase` ends all subscriptions of hundreds of people at once. The removal of a tenant begins with its suspension, so wait
+        // until that has ended them at its pace. The other managers own like shares, and end them in the same time.
+        let waits = erases && self.notifier.rechecks.has_due_deactivations();
+        if !waits {
+            self.erasure.tick(cx, erases, &self.progress);
+        }
         self.ownership.propose_reached(cx);
         self.maintenance.propose_delivered(cx, &mut self.notifier);
     }

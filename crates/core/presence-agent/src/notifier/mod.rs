@@ -325,6 +325,7 @@ impl Notifier {
         self.lists.tick(cx);
         self.peers.tick(cx);
         self.rechecks.forget_old(cx.now.monotonic);
+        self.rechecks.forget_removed(|id| cx.shard.subscription(id).is_some());
         self.request_rechecks();
         self.end_leftovers(cx);
         self.leave_old_flows(cx);

@@ -64,13 +64,11 @@ impl Notifier {
     /// Marks the subscriptions of accounts whose password in the catalogue was replaced or removed. A refresh needs no digest, so a phone
     /// with the former password could otherwise watch without end.
     pub fn note_passwords(&mut self, cx: &Context<'_>, before: &Catalogue, news: &CatalogueNews) {
-        let marked = &mut self.rechecks.to_deactivate;
-        marked.retain(|id| cx.shard.subscription(*id).is_some());
         let accounts = news.people.iter().map(PresentityKey::as_str);
         for account in accounts.filter(|account| cx.shard.subscriptions_of(account).next().is_some()) {
             let records = before.person(account).zip(cx.env.tenancy.catalogue.person(account));
             if records.is_some_and(|(old, new)| catalogue::has_lost_sip_password(&old, &new)) {
-                marked.extend(cx.shard.subscriptions_of(account));
+                self.rechecks.to_deactivate.extend(cx.shard.subscriptions_of(account));
             }
         }
     }
@@ -78,7 +76,6 @@ impl Notifier {
     /// Ends the subscriptions of accounts for which billing reports a new password, for the same reason. It also ends those of other owners,
     /// because billing reports a password once, and the owner may have missed the report.
     pub fn handle_new_passwords(&mut self, cx: &Context<'_>, accounts: &[PresentityKey]) {
-        self.rechecks.to_deactivate.retain(|id| cx.shard.subscription(*id).is_some());
         for account in accounts.iter().map(PresentityKey::as_str) {
             for id in cx.shard.subscriptions_of(account) {
                 self.rechecks.to_deactivate.insert(id);
@@ -91,13 +88,17 @@ impl Notifier {
     /// Marks the subscriptions by and to the users of suspended tenants. They end even if the tenant is resumed first, because their
     /// watchers may have missed a change.
     pub fn note_suspensions(&mut self, cx: &Context<'_>) {
-        self.rechecks.to_deactivate.retain(|id| cx.shard.subscription(*id).is_some());
         for (id, subscription) in cx.shard.subscriptions() {
             if subscription.owner == cx.config.node && is_suspended(cx, &subscription.dialog) {
                 self.rechecks.to_deactivate.insert(id);
                 self.rechecks.add(id, subscription.dialog.watcher());
             }
         }
+    }
+
+    /// Returns whether a subscription of a suspended tenant is marked, and so ends at the pace of the deactivations.
+    pub(super) fn ends_by_suspension(&self, cx: &Context<'_>, id: SubscriptionId, dialog: &Dialog) -> bool {
+        self.rechecks.to_deactivate.contains(&id) && is_suspended(cx, dialog)
     }
 
     /// Lets the rechecks go on at the end of this input.
@@ -112,7 +113,7 @@ impl Notifier {
     /// Takes the next subscription or account that is due. Returns false if the rechecks wait for an answer or for the time.
     pub fn recheck_next(&mut self, cx: &mut Context<'_>) -> bool {
         if cx.status.booted
-            && let Some(id) = self.rechecks.due_deactivations.pop_first()
+            && let Some(id) = self.rechecks.take_deactivation(cx.now.monotonic)
         {
             self.recheck_steps -= 1;
             self.deactivate(cx, id);
@@ -177,6 +178,7 @@ impl Notifier {
     fn deactivate(&mut self, cx: &mut Context<'_>, id: SubscriptionId) {
         if cx.shard.live_subscription(id).is_some() {
             let cause = "the password has changed, or the tenant was suspended";
+            self.rechecks.count_deactivation();
             self.propose_subscription_state(cx, id, WatcherStatus::Deactivated, cause);
         }
     }

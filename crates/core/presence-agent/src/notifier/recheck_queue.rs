@@ -6,6 +6,7 @@
 //! over meanwhile and answers requested before it are checked again.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Bound;
 use std::time::Duration;
 
 use placement::PresentityKey;
@@ -15,6 +16,7 @@ use crate::auth::{Authorisation, BillingDecision, Invalidated};
 use crate::context::pending::{RecheckLane, RecheckStep, RecheckTurn};
 use crate::mutants::{Mutant, broken};
 use crate::shard::{SubscriptionId, account_hash};
+use crate::values::TICK;
 
 /// Pass each report of billing to [`Self::report`]. Take the work from [`Self::take_due`], and pass each answer to [`Self::handle_answer`].
 #[derive(Debug, Default)]
@@ -29,7 +31,12 @@ pub(crate) struct RecheckQueue {
     /// The subscriptions that began with a former password, or whose tenant was suspended. They end in place of their next recheck.
     pub to_deactivate: BTreeSet<SubscriptionId>,
     /// Those whose end is to be proposed. They are in no lane: while billing fails a lane hardly moves, and a stolen phone would watch on.
-    pub due_deactivations: BTreeSet<SubscriptionId>,
+    due_deactivations: BTreeSet<SubscriptionId>,
+    /// The last subscription of `to_deactivate` that [`Self::forget_removed`] has checked in its present round.
+    last_swept: Option<SubscriptionId>,
+    /// The deactivations that were proposed in the present interval, and the end of that interval.
+    deactivated: usize,
+    interval_end: Instant,
     named: Lane,
     walked: Lane,
     fast_walk: Option<Walk>,
@@ -99,6 +106,11 @@ impl RecheckQueue {
     pub const MAX_OPEN: usize = 32;
     /// The duration of a walk after a short gap.
     pub const SLOW_WALK: Duration = Duration::from_secs(600);
+    /// The deactivations in each [`TICK`]. Each causes a NOTIFY and a new SUBSCRIBE, so the phones of a large customer would otherwise
+    /// fill the queues of the dispatchers and delay the lamps of all customers. Few in unit tests, so that a test has several intervals.
+    pub const MAX_DEACTIVATIONS: usize = if cfg!(test) { 16 } else { 128 };
+    /// The marks that one call of [`Self::forget_removed`] checks.
+    const MAX_SWEPT: usize = 256;
     /// Reported accounts stored. Above: every account counts as reported for a minute.
     const ACCOUNTS: usize = 10_000;
     /// How long a report has effect: longer than a takeover, a commit or a request to billing takes.
@@ -178,6 +190,28 @@ impl RecheckQueue {
         }
     }
 
+    /// Returns the next subscription to deactivate, unless this interval has had its deactivations. The limit is one of time, because
+    /// reports of billing and changes of the catalogue add any number of inputs and ticks.
+    pub fn take_deactivation(&mut self, now: Instant) -> Option<SubscriptionId> {
+        if self.due_deactivations.is_empty() {
+            return None;
+        }
+        if self.interval_end <= now {
+            self.interval_end = (now + Duration::from_millis(1)).rounded_up(TICK);
+            self.deactivated = 0;
+        }
+        if self.deactivated < Self::MAX_DEACTIVATIONS { self.due_deactivations.pop_first() } else { None }
+    }
+
+    /// Counts a proposed deactivation. A subscription that had ended already does not count.
+    pub fn count_deactivation(&mut self) {
+        self.deactivated += 1;
+    }
+
+    pub fn has_due_deactivations(&self) -> bool {
+        !self.due_deactivations.is_empty()
+    }
+
     /// Returns the next piece of work of a lane. `next_account` returns the first hash of an account with subscriptions from a hash on.
     pub fn take_due(
         &mut self,
@@ -241,6 +275,18 @@ impl RecheckQueue {
         if self.next_sweep <= now {
             self.next_sweep = now + Duration::from_secs(1);
             self.reported.retain(|_, reported| now - reported.at < Self::LATELY);
+        }
+    }
+
+    /// Drops the marks of some subscriptions that are no longer stored; the next call continues behind them. The effects of commands
+    /// would not suffice, because a snapshot and a split remove subscriptions without an effect.
+    pub fn forget_removed(&mut self, is_stored: impl Fn(SubscriptionId) -> bool) {
+        let from = self.last_swept.map_or(Bound::Unbounded, Bound::Excluded);
+        let marked = self.to_deactivate.range((from, Bound::Unbounded));
+        let checked: Vec<_> = marked.take(Self::MAX_SWEPT).copied().collect();
+        self.last_swept = checked.get(Self::MAX_SWEPT - 1).copied();
+        for id in checked.into_iter().filter(|id| !is_stored(*id)) {
+            self.to_deactivate.remove(&id);
         }
     }
 
@@ -391,6 +437,23 @@ mod tests {
     use RecheckStep::{First, IfCovered};
 
     use super::*;
+
+    #[test]
+    fn each_sweep_checks_a_limited_number_of_marks_and_a_round_drops_all_of_removed_subscriptions() {
+        let marks = 3 * RecheckQueue::MAX_SWEPT;
+        let to_deactivate = (0..marks as u64).map(SubscriptionId).collect();
+        let mut queue = RecheckQueue { to_deactivate, ..RecheckQueue::default() };
+        let is_stored = |id: SubscriptionId| id.0.is_multiple_of(2);
+
+        queue.forget_removed(is_stored);
+        assert_eq!(queue.to_deactivate.len(), marks - RecheckQueue::MAX_SWEPT / 2);
+
+        (0..2).for_each(|_| queue.forget_removed(is_stored));
+        assert_eq!(queue.to_deactivate.len(), marks / 2);
+
+        (0..3).for_each(|_| queue.forget_removed(|_| false));
+        assert!(queue.to_deactivate.is_empty());
+    }
 
     const BOB: &str = "bob@lab.test";
 

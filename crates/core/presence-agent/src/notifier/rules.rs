@@ -72,6 +72,10 @@ impl Notifier {
         let watcher = dialog.watcher();
         let presentity = dialog.presentity();
         match cx.gate.subscription_state(watcher, presentity, dialog.package(), subscription.state()) {
+            // A walk for new rules would otherwise end thousands of them in one step.
+            WatcherStatus::Rejected if self.ends_by_suspension(cx, id, dialog) => {
+                self.rechecks.add(id, watcher)
+            }
             WatcherStatus::Rejected => {
                 self.propose_subscription_state(cx, id, WatcherStatus::Rejected, "the rules have changed")
             }

@@ -1,6 +1,7 @@
 //! Tests of the whole agent.
 
 mod authorisation;
+mod deactivations;
 mod flows;
 mod limits;
 mod list_turns;
