@@ -314,7 +314,8 @@ impl Proxy {
         let presence = &mut self.presence;
         debug_assert!(status < 200 || !presence.pending.holds(back.key), "a request gets one final response");
         presence.restart.record_response(response, now);
-        presence.throttle.record_response(ThrottledSource::of(&back.to), status, response.method(), now);
+        let source = ThrottledSource::of(&back.to);
+        presence.throttle.record_manager_response(source, status, response.method(), now);
         network.note(ProxyEvent::Responded { key: back.key, status });
         if response.method() == Method::Register {
             self.pbxs.registered(back.key, response, &back.to, None, &mut Context { presence, now, network });

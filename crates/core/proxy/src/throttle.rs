@@ -8,6 +8,12 @@
 //! answer their challenges stay at zero, and a phone that repeats its request without a password does not. With `auth = "open"`
 //! hardly any source is throttled.
 //!
+//! Refusals of SUBSCRIBE and PUBLISH count only against these two methods. A phone repeats each of its keys, so the refused keys of an
+//! office exceed any limit, and would stop its emergency calls. Other refusals count against all methods, so that a scanner gets no
+//! second rate by changing its method.
+//!
+//! A manager's 480 takes back a manager's challenge; see [`Throttle::record_manager_response`].
+//!
 //! A source whose count exceeds the burst may only send requests within dialogs or with credentials; above `CREDENTIALS_FACTOR`
 //! bursts only those within dialogs. Some of its other requests are answered 480, because a 503 would make a proxy avoid this
 //! service. The rest of the datagrams is dropped, which costs least and sends nothing to the host at a forged
@@ -74,14 +80,25 @@ pub enum Admission {
 pub struct Throttle {
     rate: Rate,
     limits: RefusalLimits,
-    refusals: Cache<ThrottledSource, Count>,
+    refusals: Cache<ThrottledSource, RefusalCounts>,
     requests: Cache<ThrottledSource, Count>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Count {
-    /// Requests, or refused ones.
     requests: LeakyBucket,
+    /// Responses to requests above the limit.
+    answers: LeakyBucket,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct RefusalCounts {
+    /// All refusals. Limits SUBSCRIBE and PUBLISH.
+    all: LeakyBucket,
+    /// The refusals of other methods than SUBSCRIBE and PUBLISH. Limits those other methods.
+    without_presence: LeakyBucket,
+    /// The part of `all` that a 480 may take back: the challenges of managers that no success or 480 has followed.
+    open_challenges: LeakyBucket,
     /// Responses to requests above the limit.
     answers: LeakyBucket,
 }
@@ -156,6 +173,7 @@ impl Throttle {
     pub fn check_refusals(
         &mut self,
         source: ThrottledSource,
+        method: Method,
         credentials: HasCredentials,
         now: Instant,
     ) -> Admission {
@@ -164,10 +182,40 @@ impl Throttle {
             HasCredentials::Present => self.ceiling(),
         };
         // A dropped request counts as a use too, so that an active source is not forgotten.
-        let Some(count) = self.refusals.get(&source) else { return Admission::Pass };
-        match count.requests.has_room(max, f64::from(self.limits.per_second), now) {
-            true => Admission::Pass,
-            false => refuse_or_drop(&mut count.answers, self.limits.answers, now),
+        let Some(counts) = self.refusals.get(&source) else { return Admission::Pass };
+        let count = if is_presence(method) { counts.all } else { counts.without_presence };
+        if count.has_room(max, f64::from(self.limits.per_second), now) {
+            return Admission::Pass;
+        }
+        refuse_or_drop(&mut counts.answers, self.limits.answers, now)
+    }
+
+    /// Counts a manager's response to this source.
+    ///
+    /// A 480 takes back one challenge of a SUBSCRIBE or PUBLISH. Otherwise the phones of a suspended tenant, which get a 401 and then a
+    /// 480 for each key, would stop the keys of another tenant at their address. A manager may send a 480 before it has verified the
+    /// password, so a 480 takes back nothing else: not the 403 for a wrong password, and not the 401 of a PBX, which may mean the same.
+    pub fn record_manager_response(
+        &mut self,
+        source: ThrottledSource,
+        status: u16,
+        method: Method,
+        now: Instant,
+    ) {
+        self.record_response(source, status, method, now);
+        if !is_presence(method) {
+            return;
+        }
+        let rate = f64::from(self.limits.per_second);
+        let ceiling = self.ceiling();
+        let Some(counts) = self.refusals.get(&source) else { return };
+        match status {
+            401 => counts.open_challenges.raise(ceiling, rate, now),
+            480 if !counts.open_challenges.is_empty(rate, now) => {
+                counts.open_challenges.lower(rate, now);
+                counts.all.lower(rate, now);
+            }
+            _ => {}
         }
     }
 
@@ -179,11 +227,20 @@ impl Throttle {
         }
         if counts_as_refusal(status) {
             let ceiling = self.ceiling();
-            self.refusals.get_or_default(source).requests.raise(ceiling, rate, now);
+            let counts = self.refusals.get_or_default(source);
+            counts.all.raise(ceiling, rate, now);
+            if !is_presence(method) {
+                counts.without_presence.raise(ceiling, rate, now);
+            }
         } else if proves_identity(status, method)
-            && let Some(count) = self.refusals.get(&source)
+            && let Some(counts) = self.refusals.get(&source)
         {
-            count.requests.lower(rate, now);
+            counts.all.lower(rate, now);
+            if is_presence(method) {
+                counts.open_challenges.lower(rate, now);
+            } else {
+                counts.without_presence.lower(rate, now);
+            }
         }
     }
 
@@ -205,6 +262,10 @@ fn refuse_or_drop(answers: &mut LeakyBucket, per_second: u32, now: Instant) -> A
     }
     answers.raise(per_second, per_second, now);
     Admission::Refuse
+}
+
+fn is_presence(method: Method) -> bool {
+    matches!(method, Method::Subscribe | Method::Publish)
 }
 
 /// All 4xx count, not only challenges, because a request may be refused before it is challenged. 5xx count not: an overload is no
@@ -245,7 +306,7 @@ pub(crate) mod tests {
         for n in 0..33_270 {
             let now = at(n * 22_000 / 33_270);
             assert_eq!(throttle.check_rate(flooder(), now), Admission::Pass);
-            match throttle.check_refusals(flooder(), HasCredentials::Absent, now) {
+            match throttle.check_refusals(flooder(), Method::Subscribe, HasCredentials::Absent, now) {
                 Admission::Pass => {
                     admitted += 1;
                     throttle.record_response(flooder(), 401, Method::Subscribe, now);
@@ -279,8 +340,9 @@ pub(crate) mod tests {
         let mut throttle = Throttle::new(NO_RATE, BOUNDS);
         challenged(&mut throttle, flooder(), 100, at(0));
 
-        let admissions: Vec<_> =
-            (0..20).map(|_| throttle.check_refusals(flooder(), HasCredentials::Absent, at(0))).collect();
+        let admissions: Vec<_> = (0..20)
+            .map(|_| throttle.check_refusals(flooder(), Method::Subscribe, HasCredentials::Absent, at(0)))
+            .collect();
 
         assert_eq!(admissions[..5], [Admission::Refuse; 5]);
         assert_eq!(admissions[5..], [Admission::Drop; 15]);
@@ -298,9 +360,15 @@ pub(crate) mod tests {
     fn any_number_of_phones_at_one_address_is_admitted_if_they_answer_their_challenges() {
         let mut throttle = Throttle::new(NO_RATE, BOUNDS);
         for _ in 0..5_000 {
-            assert_eq!(throttle.check_refusals(flooder(), HasCredentials::Absent, at(0)), Admission::Pass);
+            assert_eq!(
+                throttle.check_refusals(flooder(), Method::Subscribe, HasCredentials::Absent, at(0)),
+                Admission::Pass
+            );
             throttle.record_response(flooder(), 401, Method::Subscribe, at(0));
-            assert_eq!(throttle.check_refusals(flooder(), HasCredentials::Present, at(0)), Admission::Pass);
+            assert_eq!(
+                throttle.check_refusals(flooder(), Method::Subscribe, HasCredentials::Present, at(0)),
+                Admission::Pass
+            );
             throttle.record_response(flooder(), 200, Method::Subscribe, at(0));
         }
     }
@@ -309,7 +377,10 @@ pub(crate) mod tests {
     fn requests_with_credentials_are_admitted_beside_a_flood_without_and_lower_the_count() {
         let mut throttle = Throttle::new(NO_RATE, BOUNDS);
         challenged(&mut throttle, flooder(), 1_000, at(0));
-        assert_eq!(throttle.check_refusals(flooder(), HasCredentials::Present, at(0)), Admission::Pass);
+        assert_eq!(
+            throttle.check_refusals(flooder(), Method::Subscribe, HasCredentials::Present, at(0)),
+            Admission::Pass
+        );
 
         throttle.record_response(flooder(), 202, Method::Register, at(0));
 
@@ -322,7 +393,8 @@ pub(crate) mod tests {
         let admitted = (0..10_000)
             .filter(|_| {
                 let passed =
-                    throttle.check_refusals(flooder(), HasCredentials::Present, at(0)) == Admission::Pass;
+                    throttle.check_refusals(flooder(), Method::Subscribe, HasCredentials::Present, at(0))
+                        == Admission::Pass;
                 if passed {
                     throttle.record_response(flooder(), 403, Method::Publish, at(0));
                 }
@@ -345,7 +417,10 @@ pub(crate) mod tests {
             throttle.record_response(flooder(), status, method, at(0));
         }
 
-        assert_ne!(throttle.check_refusals(flooder(), HasCredentials::Absent, at(0)), Admission::Pass);
+        assert_ne!(
+            throttle.check_refusals(flooder(), Method::Subscribe, HasCredentials::Absent, at(0)),
+            Admission::Pass
+        );
     }
 
     #[test]
@@ -354,7 +429,7 @@ pub(crate) mod tests {
         challenged(&mut throttle, flooder(), 1_000, at(0));
 
         assert_eq!(
-            throttle.check_refusals(source("192.0.2.1", 7), HasCredentials::Absent, at(0)),
+            throttle.check_refusals(source("192.0.2.1", 7), Method::Subscribe, HasCredentials::Absent, at(0)),
             Admission::Pass
         );
     }
@@ -368,7 +443,69 @@ pub(crate) mod tests {
             challenged(&mut throttle, flooder(), 3, at(0));
         }
 
-        assert_ne!(throttle.check_refusals(flooder(), HasCredentials::Absent, at(0)), Admission::Pass);
+        assert_ne!(
+            throttle.check_refusals(flooder(), Method::Subscribe, HasCredentials::Absent, at(0)),
+            Admission::Pass
+        );
+    }
+
+    #[test]
+    fn refused_keys_stop_no_call_and_no_registration() {
+        let mut throttle = Throttle::new(NO_RATE, BOUNDS);
+
+        for _ in 0..1_000 {
+            throttle.record_response(flooder(), 401, Method::Subscribe, at(0));
+            throttle.record_response(flooder(), 403, Method::Publish, at(0));
+        }
+
+        let methods = [Method::Invite, Method::Register, Method::Subscribe, Method::Publish];
+        assert_eq!(methods.map(|method| passes(&mut throttle, method)), [true, true, false, false]);
+    }
+
+    #[test]
+    fn refused_calls_stop_all_methods_and_accepted_keys_admit_no_further_call() {
+        let mut throttle = Throttle::new(NO_RATE, BOUNDS);
+        for _ in 0..100 {
+            throttle.record_response(flooder(), 407, Method::Invite, at(0));
+        }
+        let methods = [Method::Invite, Method::Register, Method::Subscribe];
+        assert_eq!(methods.map(|method| passes(&mut throttle, method)), [false; 3]);
+
+        throttle.record_response(flooder(), 200, Method::Subscribe, at(0));
+        assert!(!passes(&mut throttle, Method::Invite));
+
+        throttle.record_response(flooder(), 200, Method::Register, at(0));
+        assert!(passes(&mut throttle, Method::Invite));
+    }
+
+    #[test]
+    fn the_keys_of_a_suspended_tenant_leave_the_count_at_zero() {
+        let mut throttle = Throttle::new(NO_RATE, BOUNDS);
+
+        for status in [401, 480].repeat(5_000) {
+            throttle.record_manager_response(flooder(), status, Method::Subscribe, at(0));
+        }
+
+        assert_eq!(challenged(&mut throttle, flooder(), 1_000, at(0)), 100);
+    }
+
+    #[test]
+    fn a_480_takes_back_no_wrong_password() {
+        let mut throttle = Throttle::new(NO_RATE, BOUNDS);
+        for status in [401, 200].repeat(50) {
+            throttle.record_manager_response(flooder(), status, Method::Subscribe, at(0));
+        }
+        for _ in 0..50 {
+            throttle.record_manager_response(flooder(), 403, Method::Subscribe, at(0));
+            // Asterisk answers a wrong password with another challenge.
+            throttle.record_response(flooder(), 401, Method::Subscribe, at(0));
+        }
+
+        for _ in 0..1_000 {
+            throttle.record_manager_response(flooder(), 480, Method::Subscribe, at(0));
+        }
+
+        assert!(!passes(&mut throttle, Method::Subscribe));
     }
 
     #[test]
@@ -392,10 +529,16 @@ pub(crate) mod tests {
         ThrottledSource::of(&Flow { transport, listener: 0, remote, connection })
     }
 
+    /// Returns whether a request of the flooder without credentials is admitted.
+    fn passes(throttle: &mut Throttle, method: Method) -> bool {
+        throttle.check_refusals(flooder(), method, HasCredentials::Absent, at(0)) == Admission::Pass
+    }
+
     /// Sends requests without credentials; returns how many were challenged.
     fn challenged(throttle: &mut Throttle, source: ThrottledSource, times: usize, now: Instant) -> usize {
         let count = (0..times).filter(|_| {
-            let passed = throttle.check_refusals(source, HasCredentials::Absent, now) == Admission::Pass;
+            let passed = throttle.check_refusals(source, Method::Subscribe, HasCredentials::Absent, now)
+                == Admission::Pass;
             if passed {
                 throttle.record_response(source, 401, Method::Subscribe, now);
             }

@@ -120,7 +120,8 @@ impl PresenceSide {
             return Admission::Pass;
         }
         let credentials = HasCredentials::of(request);
-        let admission = self.throttle.check_refusals(ThrottledSource::of(from), credentials, now);
+        let admission =
+            self.throttle.check_refusals(ThrottledSource::of(from), request.method(), credentials, now);
         // A request within a dialog passes, or wrong passwords from its address would end a subscription that runs. Any sender can write a
         // To-tag, so the signed flow token in the Route decides. Verifying the token is slow, so that comes last.
         match admission {

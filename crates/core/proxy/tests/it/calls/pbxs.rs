@@ -1,6 +1,7 @@
 //! In front of PBXs: entries that come and go, the habits of each kind, and what the dispatcher keeps from a PBX.
 
 use proxy::AddedUpstream;
+use proxy::throttle::RefusalLimits;
 use sip::PbxKind;
 use sip::control::{Answer, DiversionReason, ReportedSource, VISITED};
 
@@ -374,6 +375,55 @@ fn wrong_passwords_lock_out_no_registered_phone_no_other_account_and_no_other_so
 }
 
 #[test]
+fn keys_that_a_manager_or_the_pbx_refuses_throttle_no_call_and_no_registration() {
+    for event in ["dialog", "dialog;sla"] {
+        let mut lab = Lab::with_burst_of_refusals(10);
+        let key = request("SUBSCRIBE", "sip:bob@lab.test", "alice@lab.test", &format!("Event: {event}\r\n"));
+        for number in 0..11 {
+            lab.receive(&numbered(&key, number), udp(PHONE));
+            if let Some(asked) = lab.sent.to_managers.pop() {
+                lab.answer_as_manager(ResponseWriter::new(&asked, 403).to_tag("m").finish());
+            } else if !lab.sent.to_servers.is_empty() {
+                lab.answer_as_upstream(403);
+            }
+        }
+        assert_eq!(lab.statuses()[9..], [403, 480], "{event}");
+
+        let call = lab.server_for(&request("INVITE", "sip:112@lab.test", "alice@lab.test", ""));
+        let registration = lab.server_for(&request("REGISTER", "sip:lab.test", "alice@lab.test", ""));
+
+        assert_eq!([call, registration], [server(PBX); 2], "{event}");
+    }
+}
+
+#[test]
+fn the_keys_of_a_suspended_tenant_do_not_throttle_their_address() {
+    let mut lab = Lab::with_burst_of_refusals(10);
+    let key = request("SUBSCRIBE", "sip:bob@lab.test", "alice@lab.test", "Event: dialog\r\n");
+
+    for (number, status) in (0..).zip([401, 480].repeat(30)) {
+        lab.receive(&numbered(&key, number), udp(PHONE));
+
+        let asked = lab.sent.to_managers.pop().expect("the address is below its limit");
+        lab.answer_as_manager(ResponseWriter::new(&asked, status).to_tag("m").finish());
+    }
+}
+
+/// A response has its method from the CSeq, so the refusals of such calls would count as those of keys.
+#[test]
+fn a_call_cannot_avoid_the_throttle_by_the_cseq_of_a_key() {
+    let mut lab = Lab::with_burst_of_refusals(10);
+
+    for target in ["sip:112@lab.test", "sip:lab.test"] {
+        let call = request("INVITE", target, "alice@lab.test", "");
+        let call = parse(Edit::new(&call).strip(Name::CSeq).append(Name::CSeq, "1 SUBSCRIBE").finish());
+        lab.receive(&call, udp(PHONE));
+    }
+
+    assert!(lab.sent.to_servers.is_empty() && lab.sent.to_managers.is_empty());
+}
+
+#[test]
 fn passwords_without_a_response_count_until_the_upstream_accepts_them() {
     let mut lab = Lab::with_entry(1, entry(PBX));
     lab.proxy.limit_wrong_passwords_by_default();
@@ -514,6 +564,14 @@ impl Lab {
         let mut lab =
             Lab::new(number, ProxySettings { feature_code: "*48".into(), ..ProxySettings::default() });
         lab.set_entries(&[entry]);
+        lab
+    }
+
+    fn with_burst_of_refusals(burst: u32) -> Lab {
+        let mut settings = ProxySettings { has_upstream: true, ..ProxySettings::default() };
+        settings.limits.refusals_per_source = RefusalLimits { burst, ..RefusalLimits::default() };
+        let mut lab = Lab::new(1, settings);
+        lab.proxy.set_servers_of(0, servers(PBX));
         lab
     }
 
