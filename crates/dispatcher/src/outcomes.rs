@@ -1,6 +1,6 @@
 //! Names the failed requests of the proxy for the verdict.
 
-use proxy::failures::{FailureCount, ServerFailures};
+use proxy::failures::{FailureCount, MAX_DOMAINS, ServerFailures};
 use verdict::{FailedRequests, RequestOutcomes, RequestServer};
 
 use crate::receiver::Receiver;
@@ -9,6 +9,7 @@ use crate::upstream::UpstreamOrigin;
 /// Returns the requests of phones that this dispatcher could not serve in the last seconds.
 pub fn recent(receiver: &Receiver) -> RequestOutcomes {
     let servers = receiver.proxy.lock().failures(receiver.now());
+    let is_incomplete = servers.iter().any(|server| server.domains.len() >= MAX_DOMAINS);
     let mut failures = Vec::new();
     for ServerFailures { upstream, is_silent, total, domains } in servers {
         let Some(server) = server_at(upstream, receiver) else { continue };
@@ -24,7 +25,7 @@ pub fn recent(receiver: &Receiver) -> RequestOutcomes {
         let seconds = u32::try_from(lasted.as_secs()).unwrap_or(u32::MAX);
         failures.push(FailedRequests { server, domain: None, requests: 0, seconds, is_silent: false });
     }
-    RequestOutcomes { failures, is_incomplete: false }
+    RequestOutcomes { failures, is_incomplete }
 }
 
 fn server_at(upstream: Option<usize>, receiver: &Receiver) -> Option<RequestServer> {

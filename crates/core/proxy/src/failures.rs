@@ -10,8 +10,8 @@ use crate::local_addresses::LocalAddresses;
 
 /// A failure counts for this many seconds.
 const SECONDS: usize = 10;
-/// The failures of further domains are only in the sum. So many domains exceed the header of a ping, which is then marked as incomplete.
-pub(crate) const MAX_DOMAINS: usize = 256;
+/// The most domains that are reported for one server; the failures of further domains are only in the sum. Pings can name no more.
+pub const MAX_DOMAINS: usize = 4_096;
 /// A request without an answer for this long counts as failed. It is given up only after 32 s, which is too late for the status.
 const MAX_WAIT: Duration = Duration::from_secs(5);
 const SEARCH_EVERY: Duration = Duration::from_secs(1);

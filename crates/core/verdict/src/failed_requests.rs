@@ -1,11 +1,17 @@
 //! The failed requests that a dispatcher reports in each ping, and their forms in the header and in the status.
 
+use std::collections::BTreeMap;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+
 use proto::v1;
 
 /// Failures in fewer of the last ten seconds are a burst, as after an election, and phones repeat those requests.
 const MIN_FAILING_SECONDS: u32 = 3;
 /// Each ping has the header, and a header of SIP may have 8 KiB.
 const MAX_HEADER_BYTES: usize = 6 * 1024;
+/// The parts hold about 4,000 domains together, and take 8 s at four pings a second.
+const PARTS: u64 = 32;
+const COMPLETE: &str = "complete";
 
 /// The requests of phones that a dispatcher could not serve in the last 10 s: they got 503, 504 or no answer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -14,6 +20,18 @@ pub struct RequestOutcomes {
     /// Some domains are left out, so a domain without an entry may fail too.
     pub is_incomplete: bool,
 }
+
+/// The failures of some domains. If one header cannot name all failing domains, successive pings carry the parts in turn.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OutcomesPart {
+    /// Less than `PARTS`.
+    number: u64,
+    outcomes: RequestOutcomes,
+}
+
+/// The latest version of each part that a manager has received from one dispatcher.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ReceivedParts(BTreeMap<u64, RequestOutcomes>);
 
 /// The failed requests of one domain, or of all domains, at one server.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -68,6 +86,16 @@ impl RequestOutcomes {
     /// The header of a dispatcher's ping that has its outcomes.
     pub const HEADER: &str = "vedette-outcomes";
 
+    /// Returns the headers of the ping with this number: [`Self::HEADER`], and one part of the domains if that header cannot name all.
+    pub fn headers(self, ping: u64) -> Vec<(&'static str, String)> {
+        let part = OutcomesPart::of(&self, ping);
+        let header = self.header();
+        if header.starts_with(COMPLETE) {
+            return vec![(RequestOutcomes::HEADER, header)];
+        }
+        vec![(RequestOutcomes::HEADER, header), (OutcomesPart::HEADER, part.header())]
+    }
+
     /// Returns the value of the header, such as `complete,managers * 12 4 answers,pbx acme.test 0 0 silent`.
     pub fn header(mut self) -> String {
         // Write the sums first, so that many failing tenants cannot hide a failure of the cluster. The domains of a shared upstream may
@@ -89,15 +117,7 @@ impl RequestOutcomes {
             entries.push(',');
             entries += &entry;
         }
-        format!("{}{entries}", if self.is_incomplete { "incomplete" } else { "complete" })
-    }
-
-    /// Returns whether a failing PBX may be left out. The domains of shared upstreams come last, so a cut among them has lost no PBX.
-    pub(crate) fn may_lack_pbxs(&self) -> bool {
-        let is_of_shared_upstream = |failed: &FailedRequests| {
-            failed.domain.is_some() && matches!(failed.server, RequestServer::Upstream(_))
-        };
-        self.is_incomplete && !self.failures.iter().any(is_of_shared_upstream)
+        format!("{}{entries}", if self.is_incomplete { "incomplete" } else { COMPLETE })
     }
 
     /// Reads the header. A later version may add words and servers, which are ignored.
@@ -106,8 +126,57 @@ impl RequestOutcomes {
             return None;
         }
         let mut entries = str::from_utf8(value).ok()?.split(',');
-        let is_incomplete = entries.next()?.trim() != "complete";
+        let is_incomplete = entries.next()?.trim() != COMPLETE;
         Some(RequestOutcomes { failures: entries.filter_map(FailedRequests::parse).collect(), is_incomplete })
+    }
+}
+
+impl OutcomesPart {
+    /// The header of a dispatcher's ping that has a part. A manager of 0.5.0 ignores it.
+    pub const HEADER: &str = "vedette-outcomes-part";
+
+    /// Reads the header, such as `7 complete,pbx acme.test 0 0 silent`.
+    pub fn of_header(value: &[u8]) -> Option<OutcomesPart> {
+        let (number, outcomes) = str::from_utf8(value).ok()?.split_once(' ')?;
+        let number = number.parse().ok().filter(|number| *number < PARTS)?;
+        Some(OutcomesPart { number, outcomes: RequestOutcomes::of_header(outcomes.as_bytes())? })
+    }
+
+    fn of(all: &RequestOutcomes, ping: u64) -> OutcomesPart {
+        let number = ping % PARTS;
+        // Choose by hash and not by position. Otherwise the recovery of one PBX would move other domains to a part that is already sent.
+        let hasher = BuildHasherDefault::<DefaultHasher>::default();
+        let is_in_part = |failed: &&FailedRequests| {
+            failed.domain.as_ref().is_some_and(|domain| hasher.hash_one(domain) % PARTS == number)
+        };
+        let failures = all.failures.iter().filter(is_in_part).cloned().collect();
+        OutcomesPart { number, outcomes: RequestOutcomes { failures, is_incomplete: all.is_incomplete } }
+    }
+
+    fn header(self) -> String {
+        format!("{} {}", self.number, self.outcomes.header())
+    }
+}
+
+impl ReceivedParts {
+    /// Records the part of a ping. A ping without a part has all that its dispatcher reports, so the earlier parts are outdated.
+    pub fn record(&mut self, part: Option<OutcomesPart>) {
+        match part {
+            Some(OutcomesPart { number, outcomes }) => {
+                self.0.insert(number, outcomes);
+            }
+            None => self.0.clear(),
+        }
+    }
+
+    /// Replaces the domains of the last ping by those of the parts, once every part has arrived.
+    pub fn complete(&self, outcomes: &mut RequestOutcomes) {
+        if (self.0.len() as u64) < PARTS {
+            return;
+        }
+        outcomes.failures.retain(|failed| failed.domain.is_none());
+        outcomes.failures.extend(self.0.values().flat_map(|part| &part.failures).cloned());
+        outcomes.is_incomplete = self.0.values().any(|part| part.is_incomplete);
     }
 }
 
@@ -162,7 +231,11 @@ impl From<v1::RequestOutcomes> for RequestOutcomes {
 
 #[cfg(test)]
 mod tests {
+    use std::ops::Range;
+    use std::time::Duration;
+
     use super::*;
+    use crate::register::{ProcessContact, ProcessRegister};
 
     #[test]
     fn outcomes_are_read_as_they_are_written() {
@@ -212,6 +285,65 @@ mod tests {
         let header = RequestOutcomes { failures, is_incomplete: false }.header();
 
         assert_eq!(RequestOutcomes::of_header(header.as_bytes()).unwrap().failures[0], of_tenant(1_000));
+    }
+
+    #[test]
+    fn one_round_of_pings_names_each_of_2000_failing_domains() {
+        let mut register = ProcessRegister::default();
+
+        let early = send(&mut register, &failing_pbxs(2_000), 0..PARTS - 1);
+        let whole = send(&mut register, &failing_pbxs(2_000), PARTS - 1..PARTS);
+
+        assert!(early.is_incomplete && early.failures.len() > 100);
+        assert_eq!((whole.is_incomplete, whole.failures.len()), (false, 2_001));
+        assert!(failing_pbxs(2_000).failures.iter().all(|failed| whole.failures.contains(failed)));
+    }
+
+    #[test]
+    fn a_recovered_domain_leaves_with_its_part_and_at_once_if_the_rest_fits_one_header() {
+        let mut register = ProcessRegister::default();
+        send(&mut register, &failing_pbxs(2_000), 0..PARTS);
+
+        let fewer = send(&mut register, &failing_pbxs(300), PARTS..2 * PARTS);
+        let few = send(&mut register, &failing_pbxs(3), 0..1);
+
+        assert_eq!((fewer.is_incomplete, fewer.failures.len()), (false, 301));
+        assert_eq!(few, failing_pbxs(3));
+    }
+
+    #[test]
+    fn parts_that_lack_domains_are_incomplete() {
+        for sent in [failing_pbxs(10_000), RequestOutcomes { is_incomplete: true, ..failing_pbxs(3) }] {
+            assert!(send(&mut ProcessRegister::default(), &sent, 0..PARTS).is_incomplete);
+        }
+    }
+
+    #[test]
+    fn the_header_that_0_5_0_reads_does_not_depend_on_the_part() {
+        let outcomes = failing_pbxs(300);
+
+        assert_eq!(outcomes.clone().headers(7)[0], (RequestOutcomes::HEADER, outcomes.header()));
+        assert_eq!(OutcomesPart::of_header(b"32 complete"), None);
+    }
+
+    fn failing_pbxs(count: usize) -> RequestOutcomes {
+        let of_tenant =
+            |number| failed(RequestServer::Pbx, Some(format!("customer-{number}.voice.example.com")));
+        let failures = [failed(RequestServer::Managers, None)].into_iter().chain((0..count).map(of_tenant));
+        RequestOutcomes { failures: failures.collect(), is_incomplete: false }
+    }
+
+    /// Returns what the manager reports after the pings with these numbers.
+    fn send(register: &mut ProcessRegister, sent: &RequestOutcomes, pings: Range<u64>) -> RequestOutcomes {
+        for ping in pings {
+            let headers = sent.clone().headers(ping);
+            assert!(headers.iter().all(|(_, value)| value.len() < 8_000));
+            let outcomes = RequestOutcomes::of_header(headers[0].1.as_bytes());
+            let part = headers.get(1).and_then(|(_, value)| OutcomesPart::of_header(value.as_bytes()));
+            register.record(ProcessContact { outcomes, ..ProcessContact::default() }, Duration::ZERO);
+            register.record_part("", part);
+        }
+        register.sightings(Duration::ZERO).remove(0).contact.outcomes.unwrap()
     }
 
     fn failed(server: RequestServer, domain: Option<String>) -> FailedRequests {

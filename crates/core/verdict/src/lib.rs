@@ -24,7 +24,7 @@ mod words;
 
 pub use answers::StatusAnswer;
 pub use billing::{billing_figures, billing_health};
-pub use failed_requests::{FailedRequests, RequestOutcomes, RequestServer};
+pub use failed_requests::{FailedRequests, OutcomesPart, RequestOutcomes, RequestServer};
 pub use findings::{
     ClusterVerdict, FailureTolerance, Finding, FindingKind, FindingSeverity, PhonesServed, ServicePart,
 };
@@ -33,7 +33,7 @@ pub use observations::{
     ScarceResource, WorkArea,
 };
 pub use register::{ProcessContact, ProcessRegister, ProcessRole, ProcessSighting};
-pub use tenants::{TenantFinding, TenantFindingKind, TenantHealths};
+pub use tenants::{TenantFinding, TenantFindingKind, TenantHealths, relay_errors};
 pub use words::rounded_duration;
 
 /// Returns the verdict. It depends on no earlier verdict, so an observer needs no state.

@@ -33,7 +33,7 @@ pub(crate) fn judge(observations: &Observations, groups: &[GroupState<'_>], verd
     if are_cut_short(&verdict.processes) {
         for finding in findings.iter_mut().filter(|finding| finding.kind == FindingKind::TenantPbxDown) {
             finding.text +=
-                " Further PBXs may fail too, because a dispatcher reports only about 200 domains.";
+                " Further PBXs may fail too, because a dispatcher has not reported all failing domains.";
         }
     }
     findings.extend(observations.serving_site().filter_map(|member| overdue_notify(member, groups)));
@@ -54,10 +54,10 @@ pub(crate) fn failures(processes: &[ProcessSighting]) -> impl Iterator<Item = (&
     })
 }
 
-/// Returns whether a running dispatcher has more failing PBXs than its ping can name.
-pub(crate) fn are_cut_short(processes: &[ProcessSighting]) -> bool {
+/// Returns whether a running dispatcher has left failing domains out.
+fn are_cut_short(processes: &[ProcessSighting]) -> bool {
     let running = processes.iter().filter(|process| process.is_running());
-    running.flat_map(|process| &process.contact.outcomes).any(|outcomes| outcomes.may_lack_pbxs())
+    running.flat_map(|process| &process.contact.outcomes).any(|outcomes| outcomes.is_incomplete)
 }
 
 fn of_server(server: &RequestServer, reports: &[(&str, &FailedRequests)]) -> Finding {
@@ -90,10 +90,15 @@ fn of_server(server: &RequestServer, reports: &[(&str, &FailedRequests)]) -> Fin
             )
         }
         RequestServer::Pbx => {
-            let domains = words::some(reports.iter().filter_map(|(_, failed)| failed.domain.as_deref()));
+            let domains: BTreeSet<_> = reports.iter().filter_map(|(_, failed)| failed.domain.as_deref()).collect();
+            let names = words::some(domains.iter().copied());
+            let state = match domains.len() {
+                1 => format!("The PBX of {names} does not serve its phones"),
+                _ => format!("The PBXs of {names} do not serve their phones"),
+            };
             FindingKind::TenantPbxDown.at(
                 ServicePart::Cluster,
-                format!("The PBX of {domains} does not serve its phones. Seen by dispatcher {dispatchers}."),
+                format!("{state}. Seen by dispatcher {dispatchers}."),
                 "`vedette ctl pbx check DOMAIN` tries each part of a PBX.",
             )
         }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use proto::v1::SettingInForce;
 
-use crate::failed_requests::RequestOutcomes;
+use crate::failed_requests::{OutcomesPart, ReceivedParts, RequestOutcomes};
 
 /// A process without contact for longer is down. Dispatchers and API servers make contact at least once a second.
 pub(crate) const MAX_SILENCE: Duration = Duration::from_secs(5);
@@ -80,6 +80,7 @@ struct Entry {
     new_since: Option<Duration>,
     /// The absent listeners that the process had within `MAX_ADDRESS_MOVE`, each with the last contact at which it had the listener.
     moving: BTreeMap<String, Duration>,
+    parts: ReceivedParts,
 }
 
 impl ProcessRegister {
@@ -104,7 +105,11 @@ impl ProcessRegister {
                 entry.contact.is_removed &= !entry.contact.configured_listeners.iter().any(is_in_use);
             }
         }
-        self.entries.insert(key, Entry { contact, connected_since, last_seen: now, new_since, moving });
+        // Parts from before a break may name domains that have recovered since.
+        let unbroken = self.entries.remove(&key).filter(|known| known.silent_for(now) <= MAX_SILENCE);
+        let parts = unbroken.map(|known| known.parts).unwrap_or_default();
+        self.entries
+            .insert(key, Entry { contact, connected_since, last_seen: now, new_since, moving, parts });
         if self.entries.len() <= MAX_PROCESSES {
             return true;
         }
@@ -113,6 +118,13 @@ impl ProcessRegister {
             self.entries.remove(&key);
         }
         false
+    }
+
+    /// Records the part of the outcomes in a dispatcher's ping, or that the ping has no part. Call it after [`Self::record`].
+    pub fn record_part(&mut self, dispatcher: &str, part: Option<OutcomesPart>) {
+        if let Some(entry) = self.entries.get_mut(&(ProcessRole::Dispatcher, dispatcher.to_owned())) {
+            entry.parts.record(part);
+        }
     }
 
     /// Records that a failed process is gone for good. The entry is later than the last contact at any manager, so one register is enough.
@@ -256,6 +268,9 @@ impl Entry {
     /// Returns the last contact, in which a moving address still belongs to this process. So an ordinary move is no outage.
     fn reported_contact(&self, now: Duration) -> ProcessContact {
         let mut contact = self.contact.clone();
+        if let Some(outcomes) = &mut contact.outcomes {
+            self.parts.complete(outcomes);
+        }
         for (listener, since) in &self.moving {
             if now < *since + MAX_ADDRESS_MOVE {
                 contact.absent_listeners.retain(|absent| absent != listener);

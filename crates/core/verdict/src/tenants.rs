@@ -42,8 +42,6 @@ pub enum TenantFindingKind {
     ConnectorFailing,
     PeopleLimit,
     OpenQuestions,
-    /// Last, because it can apply to most tenants at once, and must not hide those with a known problem.
-    PbxUnknown,
 }
 
 const SEE_STATUS: &str = "The operator sees the cause in `vedette ctl status`.";
@@ -64,11 +62,6 @@ impl TenantHealths {
         }
         for pbx in &pbxs.pbxs {
             healths.add_links(pbx);
-        }
-        if outcomes::are_cut_short(&verdict.processes) {
-            for pbx in pbxs.pbxs.iter().filter(|pbx| pbx.is_upstream) {
-                healths.add_unknown(&pbx.domain);
-            }
         }
         for user in &pbxs.unvouched {
             healths.add_unvouched(user);
@@ -128,9 +121,7 @@ impl TenantHealths {
                 SEE_STATUS,
             ),
             RequestServer::Upstream(_) | RequestServer::Pbx => {
-                let state = if failed.is_silent { "does not answer" } else { "accepts no requests" };
-                let text = format!("The PBX of {domain} {state}, so its phones cannot register or call.");
-                (TenantFindingKind::PbxFailing, text, CHECK_PBX)
+                (TenantFindingKind::PbxFailing, relay_error(domain, failed), CHECK_PBX)
             }
             RequestServer::Proxy(_) => return,
         };
@@ -143,20 +134,6 @@ impl TenantHealths {
             let text = format!("The link to the PBX of {} fails: {}.", pbx.domain, health.last_error);
             self.add(TenantFindingKind::PbxFailing.at(&pbx.domain, text, CHECK_PBX));
         }
-    }
-
-    /// Without this finding, a tenant whose silent PBX did not fit into the pings would read that it has no problem.
-    fn add_unknown(&mut self, domain: &str) {
-        let mut findings = self.by_domain.get(domain).into_iter().flatten();
-        if findings.any(|finding| finding.kind == TenantFindingKind::PbxFailing) {
-            return;
-        }
-        let text = format!("It is not known at present whether the PBX of {domain} answers.");
-        self.add(TenantFindingKind::PbxUnknown.at(
-            domain,
-            text,
-            "The operator can try it with `vedette ctl pbx check`.",
-        ));
     }
 
     fn add_unvouched(&mut self, v1::UnvouchedUser { user, advice }: &v1::UnvouchedUser) {
@@ -172,7 +149,7 @@ impl TenantHealths {
 }
 
 impl TenantFindingKind {
-    pub const ALL: [TenantFindingKind; 8] = [
+    pub const ALL: [TenantFindingKind; 7] = [
         TenantFindingKind::Suspended,
         TenantFindingKind::PbxFailing,
         TenantFindingKind::DeliveryFailing,
@@ -180,7 +157,6 @@ impl TenantFindingKind {
         TenantFindingKind::ConnectorFailing,
         TenantFindingKind::PeopleLimit,
         TenantFindingKind::OpenQuestions,
-        TenantFindingKind::PbxUnknown,
     ];
 
     pub fn name(self) -> &'static str {
@@ -192,13 +168,29 @@ impl TenantFindingKind {
             TenantFindingKind::ConnectorFailing => "connector_failing",
             TenantFindingKind::PeopleLimit => "people_limit",
             TenantFindingKind::OpenQuestions => "open_questions",
-            TenantFindingKind::PbxUnknown => "pbx_unknown",
         }
     }
 
     fn at(self, domain: &str, text: impl Into<String>, remedy: impl Into<String>) -> TenantFinding {
         TenantFinding { kind: self, domain: domain.to_owned(), text: text.into(), remedy: remedy.into() }
     }
+}
+
+/// Returns, by domain, why the dispatchers cannot relay to the PBX of its entry.
+pub fn relay_errors(observations: &Observations) -> BTreeMap<String, String> {
+    let verdict = crate::judge(observations);
+    let mut errors = BTreeMap::new();
+    for (_, failed) in outcomes::failures(&verdict.processes) {
+        if let (RequestServer::Pbx, Some(domain)) = (&failed.server, &failed.domain) {
+            errors.insert(domain.clone(), relay_error(domain, failed));
+        }
+    }
+    errors
+}
+
+fn relay_error(domain: &str, failed: &FailedRequests) -> String {
+    let state = if failed.is_silent { "does not answer" } else { "accepts no requests" };
+    format!("The PBX of {domain} {state}, so its phones cannot register or call.")
 }
 
 /// Leaves failed requests out if the dispatchers name all their domains, because only the tenants of those domains are affected.
@@ -295,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn a_report_that_is_cut_short_clears_no_pbx_and_the_verdict_says_so() {
+    fn a_report_that_is_cut_short_blames_no_other_tenant_and_the_verdict_says_so() {
         let cut_after = |domain| {
             let mut observed = with_failure(failed(RequestServer::Pbx, Some(domain)));
             for node in 1..=3 {
@@ -306,21 +298,27 @@ mod tests {
         };
         let of_acme = |domain| kinds(&TenantHealths::new(&cut_after(domain), &pbxs()), &tenant("acme"));
 
-        assert_eq!(of_acme("globex.test"), ["pbx_unknown"]);
+        assert_eq!(of_acme("globex.test"), [""; 0]);
         assert_eq!(of_acme("acme.test"), ["pbx_failing"]);
         assert!(crate::judge(&cut_after("acme.test")).findings[0].text.contains("Further PBXs may fail"));
     }
 
     #[test]
-    fn a_cut_among_the_domains_of_a_shared_upstream_puts_no_pbx_in_doubt() {
-        let shared = RequestServer::Upstream("default".into());
-        let mut observed = with_failure(failed(shared, Some("globex.test")));
+    fn several_failing_pbxs_are_named_in_the_plural_and_each_has_a_relay_error() {
+        let mut observed = with_failure(failed(RequestServer::Pbx, Some("acme.test")));
+        let text = |observed: &Observations| crate::judge(observed).findings.remove(0).text;
+        assert!(text(&observed).starts_with("The PBX of acme.test does not serve its phones. "));
+
         for node in 1..=3 {
             let dispatcher = &mut report(&mut observed, node).processes.as_mut().unwrap()[0];
-            dispatcher.contact.outcomes.as_mut().unwrap().is_incomplete = true;
+            let failures = &mut dispatcher.contact.outcomes.as_mut().unwrap().failures;
+            failures.push(failed(RequestServer::Pbx, Some("globex.test")));
         }
 
-        assert!(kinds(&TenantHealths::new(&observed, &pbxs()), &tenant("acme")).is_empty());
+        assert!(
+            text(&observed).starts_with("The PBXs of acme.test, globex.test do not serve their phones. ")
+        );
+        assert_eq!(Vec::from_iter(relay_errors(&observed).into_keys()), ["acme.test", "globex.test"]);
     }
 
     #[test]

@@ -15,7 +15,7 @@ use sip::{Edit, Message, MessageLimits, Method};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info};
-use verdict::{ProcessContact, RequestOutcomes};
+use verdict::ProcessContact;
 
 use crate::link::Link;
 use crate::outbox::Outbox;
@@ -228,10 +228,11 @@ fn ping_request(link: &Link, manager: SocketAddr, receiver: &Receiver) -> Bytes 
     if unanswered >= MIN_UNANSWERED {
         edit = edit.append(ProcessContact::UNANSWERED_HEADER, unanswered.to_string());
     }
-    edit.append(ProcessContact::HEADER, announcement)
-        .append(DispatcherWays::HEADER, ways.header())
-        .append(RequestOutcomes::HEADER, outcomes::recent(receiver).header())
-        .finish()
+    edit = edit.append(ProcessContact::HEADER, announcement).append(DispatcherWays::HEADER, ways.header());
+    for (name, value) in outcomes::recent(receiver).headers(sequence.into()) {
+        edit = edit.append(name, value);
+    }
+    edit.finish()
 }
 
 fn is_pong(message: &Message) -> bool {

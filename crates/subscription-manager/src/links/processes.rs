@@ -11,7 +11,7 @@ use sip::control::UdpListeners;
 use sip::{Message, ResponseWriter};
 use tokio::time::Instant;
 use tonic::metadata::MetadataMap;
-use verdict::{ProcessContact, ProcessRegister, ProcessRole, ProcessSighting, RequestOutcomes};
+use verdict::{OutcomesPart, ProcessContact, ProcessRegister, ProcessRole, ProcessSighting, RequestOutcomes};
 
 use crate::metrics::FULL;
 
@@ -56,6 +56,8 @@ impl SeenProcesses {
             outcomes: ping.extension(RequestOutcomes::HEADER).and_then(RequestOutcomes::of_header),
             ..announced.unwrap_or_default()
         });
+        let part = ping.extension(OutcomesPart::HEADER).and_then(OutcomesPart::of_header);
+        self.0.lock().register.record_part(&dispatcher.to_string(), part);
         is_leaving
     }
 

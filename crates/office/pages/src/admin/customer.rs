@@ -103,7 +103,6 @@ pub fn mark(kind: TenantFindingKind) -> &'static str {
         TenantFindingKind::ConnectorFailing => "Connector fails",
         TenantFindingKind::PeopleLimit => "At the limit of people",
         TenantFindingKind::OpenQuestions => "Questions are open",
-        TenantFindingKind::PbxUnknown => "Phone system unknown",
     }
 }
 
