@@ -70,6 +70,17 @@ pub async fn of_users(
     tenants.iter().filter(has_user).flat_map(|tenant| report.findings(tenant)).collect()
 }
 
+/// Adds what the dispatchers report about the PBXs to which they relay. The entry of a PBX has only the states of its links.
+pub async fn add_relay_errors(service: &ApiService, pbxs: &mut [json::Pbx]) {
+    if !pbxs.iter().any(json::Pbx::is_upstream) {
+        return;
+    }
+    let mut errors = verdict::relay_errors(&Observations::of(&service.cluster.settled_status().await));
+    for pbx in pbxs {
+        pbx.state.relay_error = errors.remove(pbx.domain());
+    }
+}
+
 fn is_failing(connector: &v1::Connector) -> bool {
     !connector.problem.is_empty() || connector.health.as_ref().is_some_and(v1::Health::is_failing)
 }

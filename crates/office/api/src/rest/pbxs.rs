@@ -8,9 +8,12 @@ use super::input::{JsonReply, PresentityPath, Segments, Sent, Shared, body, unch
 use crate::clients::caller::Caller;
 use crate::error::{ApiError, ApiResult};
 use crate::features::conditions::{Conditional, Tagged, TaggedReply};
+use crate::tenant_health;
 
 pub async fn pbxs(service: Shared, caller: Caller) -> JsonReply<json::Pbxs> {
-    Ok(Json(service.pbxs.list(&caller, "").await?.into()))
+    let mut all = json::Pbxs::from(service.pbxs.list(&caller, "").await?);
+    tenant_health::add_relay_errors(&service, &mut all.pbxs).await;
+    Ok(Json(all))
 }
 
 pub async fn pbx(service: Shared, caller: Caller, Segments(domain): Segments) -> TaggedReply<json::Pbx> {
@@ -18,7 +21,10 @@ pub async fn pbx(service: Shared, caller: Caller, Segments(domain): Segments) ->
     let missing =
         || ApiError::not_found(format!("{domain:?} has no PBX that this token opens"), reasons::list_pbxs());
     let pbx = found.pbxs.pop().ok_or_else(missing)?;
-    Ok(Tagged::at(pbx.revision.clone(), json::Pbx::new(pbx, found.groups)))
+    let revision = pbx.revision.clone();
+    let mut shown = json::Pbx::new(pbx, found.groups);
+    tenant_health::add_relay_errors(&service, std::slice::from_mut(&mut shown)).await;
+    Ok(Tagged::at(revision, shown))
 }
 
 pub async fn set_pbx(

@@ -71,6 +71,9 @@ pub struct PbxState {
     /// Why it is not used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
+    /// Why the dispatchers cannot relay to it. Absent if no dispatcher reports a failure.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub relay_error: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub sip: Option<PbxLinkState>,
@@ -193,6 +196,7 @@ impl Pbx {
             kind: some(&kind),
             defined_in: if is_in_file { DefinedIn::File } else { DefinedIn::Api },
             problem: some(&problem),
+            relay_error: None,
             sip: sip.map(|link| PbxLinkState {
                 wanted: Some(link.wanted),
                 active: Some(link.active),
@@ -202,6 +206,10 @@ impl Pbx {
             ami: control,
         };
         Pbx { settings, state }
+    }
+
+    pub fn is_upstream(&self) -> bool {
+        self.settings.get("upstream") == Some(&Value::Bool(true))
     }
 
     pub fn domain(&self) -> &str {
