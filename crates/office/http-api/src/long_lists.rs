@@ -143,7 +143,7 @@ impl ListRow for Pbx {
         Some("PBXs")
     }
 
-    /// The PBX of a suspended tenant is unused too, and must not hide a PBX that is down.
+    /// A suspension is intended, and so is no problem.
     fn problem_rank(&self) -> Option<usize> {
         ["down", "unused"].iter().position(|state| *state == ListRow::state(self))
     }
@@ -151,9 +151,9 @@ impl ListRow for Pbx {
     fn state(&self) -> &str {
         let links = [&self.state.sip, &self.state.ami, &self.state.event_socket];
         let has = |status: PbxLinkStatus| links.into_iter().flatten().any(|link| link.status == status);
-        if self.state.problem.is_some() {
-            "unused"
-        } else if has(PbxLinkStatus::Down) {
+        if let Some(problem) = &self.state.problem {
+            if *problem == reasons::customer_suspended().to_string() { "suspended" } else { "unused" }
+        } else if self.state.relay_error.is_some() || has(PbxLinkStatus::Down) {
             "down"
         } else if has(PbxLinkStatus::Unknown) {
             "unknown"

@@ -3,11 +3,10 @@
 mod connect;
 mod entry;
 
-use std::io::Write;
 use std::path::PathBuf;
 
 use http_api::json::{Pbx, PbxLinkState, PbxState, Pbxs};
-use http_api::long_lists::{self, ListExcerpt, RowChoice};
+use http_api::long_lists::{self, ListExcerpt, ListRow, RowChoice};
 use http_api::names::JSON;
 use http_api::routes;
 
@@ -96,27 +95,19 @@ async fn remove(client: &Client, domain: &str, out: &mut Output<'_>) -> Result<(
     out.answer(&serde_json::json!({ "removed": domain }), |_| text.clone())
 }
 
-/// Adds the PBXs to the output of `status`. Without a token, and at an older release, there are none.
-pub async fn add_to_status(client: &Client, choice: RowChoice, out: &mut dyn Write) -> Result<(), Failure> {
-    if client.has_token()
-        && let Some(all) = client.call(routes::PBXS).await.ok().filter(|all| !all.pbxs.is_empty())
-    {
-        writeln!(out, "\n{}", in_status(&all, choice).trim_end())?;
+/// Returns the PBXs for `status`; `None` without PBXs, without a token, and at an older release.
+pub async fn for_status(client: &Client) -> Option<Pbxs> {
+    if !client.has_token() {
+        return None;
     }
-    Ok(())
+    client.call(routes::PBXS).await.ok().filter(|all| !all.pbxs.is_empty())
 }
 
-fn in_status(Pbxs { pbxs }: &Pbxs, choice: RowChoice) -> String {
+/// Formats the PBXs as a part of the status.
+pub fn in_status(Pbxs { pbxs }: &Pbxs, choice: RowChoice) -> String {
     let ListExcerpt { rows, sums } = ListExcerpt::of(pbxs, choice);
-    if sums.is_empty() {
-        return table(&rows);
-    }
     let problems = if rows.is_empty() { String::new() } else { table(&rows) + "\n" };
-    // The entry of a PBX has the states of its links, but not whether it answers the dispatchers.
-    format!(
-        "{problems}{}`vedette ctl tenant` also names the relayed PBXs that do not answer.",
-        view::sums(&sums)
-    )
+    problems + &view::sums(&sums)
 }
 
 /// Formats every PBX.
@@ -140,28 +131,35 @@ fn table(pbxs: &[&Pbx]) -> String {
         ("EXTENSIONS", Right),
     ]);
     let mut reasons = String::new();
-    for pbx @ Pbx { state: PbxState { defined_in, problem, sip, ami, event_socket, .. }, .. } in
-        pbxs.iter().copied()
-    {
+    for pbx in pbxs {
+        let PbxState { defined_in, problem, relay_error, sip, ami, event_socket, .. } = &pbx.state;
         let (link, control) =
             if event_socket.is_some() { (", event socket", event_socket) } else { (", AMI", ami) };
-        let is_upstream = pbx.settings.contains_key("upstream");
         let status = |link: &Option<PbxLinkState>| {
             link.as_ref().map_or("-".to_owned(), |link| link.status.to_string())
         };
         let count = |count: Option<u64>| count.map_or("-".to_owned(), |count| count.to_string());
         let of_sip = sip.clone().unwrap_or_default();
         let of_control = control.clone().unwrap_or_default();
+        let sip_state = if problem.is_some() || relay_error.is_some() {
+            ListRow::state(*pbx).to_owned()
+        } else if sip.is_none() && pbx.is_upstream() {
+            "relayed".to_owned()
+        } else {
+            status(sip)
+        };
         table.row([
             pbx.domain().to_owned(),
             defined_in.to_string(),
-            if sip.is_none() && is_upstream { "relayed".to_owned() } else { status(sip) },
+            sip_state,
             count(of_sip.active),
             count(of_sip.wanted),
             status(control),
             count(of_control.extensions),
         ]);
-        for (part, reason) in [("", problem), (", SIP", &of_sip.error), (link, &of_control.error)] {
+        for (part, reason) in
+            [("", problem), ("", relay_error), (", SIP", &of_sip.error), (link, &of_control.error)]
+        {
             reasons.extend(
                 reason
                     .iter()
@@ -195,10 +193,39 @@ acme.test, AMI: the PBX has closed the connection";
     }
 
     #[test]
+    fn a_dead_relayed_pbx_comes_first_and_those_of_suspended_tenants_are_only_counted() {
+        let pbx = |number: usize| {
+            let state = match number {
+                0..20 => {
+                    json!({ "defined_in": "api", "problem": "the service for this customer is suspended" })
+                }
+                99 => json!({ "defined_in": "api", "relay_error": "It does not answer." }),
+                _ => json!({ "defined_in": "api" }),
+            };
+            json!({ "domain": format!("c{number}.test"), "upstream": true, "state": state })
+        };
+        let all = Pbxs { pbxs: serde_json::from_value((0..100).map(pbx).collect()).unwrap() };
+
+        let status = in_status(&all, RowChoice::FirstProblems);
+        let list = list(&all);
+
+        let expected = "\
+PBX OF    FROM  SIP   ACTIVE  WANTED  AMI  EXTENSIONS
+c99.test  api   down       -       -  -             -
+
+c99.test: It does not answer.
+100 PBXs: 1 down, 79 relayed, 20 suspended. `--all` shows each.
+";
+        assert_eq!(status, expected);
+        let rows: Vec<_> = list.lines().skip(3).take(2).collect();
+        assert!(rows[0].starts_with("c99.test  api   down") && rows[1].contains(" suspended "), "{list}");
+    }
+
+    #[test]
     fn of_many_pbxs_the_status_has_those_that_are_down_and_the_list_begins_with_them() {
         let pbx = |number: usize| {
             let state = match number {
-                0 => json!({ "defined_in": "api", "problem": "suspended" }),
+                0 => json!({ "defined_in": "api", "problem": "it cannot be read" }),
                 999 => json!({ "defined_in": "api", "ami": { "status": "down", "error": "refused" } }),
                 _ => json!({ "defined_in": "api", "ami": { "status": "up" } }),
             };

@@ -1,6 +1,8 @@
 //! `vedette ctl status`: the verdict, then the processes and totals, and last the positions in the logs.
 
-use http_api::json::{ClusterStatus, FoundingSetting, ManagerStatus, SeenProcess, SeenRole, Verdict};
+use http_api::json::{
+    BackgroundWork, ClusterStatus, FoundingSetting, ManagerStatus, Pbxs, SeenProcess, SeenRole, Verdict,
+};
 use http_api::long_lists::{ListExcerpt, RowChoice};
 use http_api::routes;
 
@@ -22,9 +24,9 @@ pub fn rows(wants_all: bool) -> RowChoice {
 
 pub async fn run(client: &Client, choice: RowChoice, out: &mut Output<'_>) -> Result<(), Failure> {
     let cluster: ClusterStatus = client.call(routes::STATUS).await?;
-    out.answer(&cluster, |cluster| text(cluster, choice))?;
+    let pbxs = if out.as_json { None } else { pbx::for_status(client).await };
+    out.answer(&cluster, |cluster| with_pbxs(cluster, pbxs.as_ref(), choice))?;
     if !out.as_json {
-        pbx::add_to_status(client, choice, out.writer).await?;
         write!(out.writer, "{}", printable_lines(&view::positions(&cluster)))?;
     }
     Ok(())
@@ -90,6 +92,15 @@ fn settings_file(settings: &[FoundingSetting]) -> String {
         }
     }
     text
+}
+
+/// Formats the status without the positions.
+fn with_pbxs(cluster: &ClusterStatus, pbxs: Option<&Pbxs>, choice: RowChoice) -> String {
+    let Some(pbxs) = pbxs else { return text(cluster, choice) };
+    // The work of a PBX has only its links. Beside the table of PBXs, it would show a relayed PBX as unknown, and give a second sum.
+    let mut cluster = cluster.clone();
+    cluster.work.retain(|work| work.kind != BackgroundWork::Pbx);
+    format!("{}\n\n{}\n", text(&cluster, choice).trim_end(), pbx::in_status(pbxs, choice).trim_end())
 }
 
 /// Formats the status without the PBXs and the positions.
@@ -167,6 +178,27 @@ mod tests {
 
         assert!(why_no_settings(&[manager(false), manager(false)]).contains("no manager answers"));
         assert!(why_no_settings(&[manager(false), manager(true)]).contains("operator's token"));
+    }
+
+    #[test]
+    fn the_status_has_each_pbx_once_and_one_sum() {
+        let work = |number: usize| json!({ "kind": "pbx", "name": format!("c{number}.test"), "is_of_tenant": true, "health": { "status": "unknown" } });
+        let pbx = |number: usize| {
+            let state = json!({ "defined_in": "api", "relay_error": (number == 7).then_some("Silent.") });
+            json!({ "domain": format!("c{number}.test"), "upstream": true, "state": state })
+        };
+        let work = serde_json::from_value((0..30).map(work).collect()).unwrap();
+        let cluster = ClusterStatus { work, ..ClusterStatus::default() };
+        let pbxs = Pbxs { pbxs: serde_json::from_value((0..30).map(pbx).collect()).unwrap() };
+
+        let short = with_pbxs(&cluster, Some(&pbxs), RowChoice::FirstProblems);
+        let whole = with_pbxs(&cluster, Some(&pbxs), RowChoice::All);
+
+        assert!(
+            short.matches("PBXs:").count() == 1 && short.contains("30 PBXs: 1 down, 29 relayed."),
+            "{short}"
+        );
+        assert!(whole.matches("c9.test").count() == 1 && !whole.contains("unknown"), "{whole}");
     }
 
     #[test]

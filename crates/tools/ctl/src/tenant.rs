@@ -328,25 +328,32 @@ fn list(Tenants { tenants }: &Tenants) -> String {
                 problems += &line(&format!("tenant {}", tenant.name), finding);
             }
         }
-        return table(&rows) + &problems;
+        return table(&rows, |tenant| tenant.state.as_str()) + &problems;
     }
     // An outage has one line. A line for each tenant would bury the tenants that have a problem of their own.
     let mut findings = tenants.iter().flat_map(|tenant| tenant.findings.iter().flatten());
     if let Some(outage) = findings.find(|finding| finding.is_of_all_tenants()) {
         problems += &line("all tenants", outage);
     }
-    for tenant in &rows {
+    let first = long_lists::ListExcerpt::of(tenants, long_lists::RowChoice::FirstProblems).rows;
+    for tenant in &first {
         if let Some(finding) = tenant.own_problem() {
             problems += &line(&format!("tenant {}", tenant.name), finding);
         }
     }
+    let further = tenants.iter().filter_map(Tenant::own_problem).count() - first.len();
+    if further > 0 {
+        problems += &format!(
+            "and {further} more; `vedette ctl --tenant NAME status` has the findings of one tenant.\n"
+        );
+    }
     if !problems.is_empty() {
         problems.push('\n');
     }
-    opening_sum(tenants) + &problems + &table(&rows)
+    opening_sum(tenants) + &problems + &table(&rows, long_lists::ListRow::state)
 }
 
-fn table(tenants: &[&Tenant]) -> String {
+fn table(tenants: &[&Tenant], state: fn(&Tenant) -> &str) -> String {
     let mut table = Table::new([
         ("TENANT", Left),
         ("DOMAINS", Left),
@@ -363,7 +370,7 @@ fn table(tenants: &[&Tenant]) -> String {
             tenant.people.to_string(),
             source(tenant),
             issuer,
-            or_dash(tenant.state.to_string()),
+            or_dash(state(tenant).to_owned()),
         ]);
     }
     table.render()
@@ -482,6 +489,27 @@ mod tests {
         let opening = "600 tenants: 1 people_limit, 599 active.\n\nall tenants: An outage.\ntenant c599: It is full.\n\nTENANT";
         assert!(text.starts_with(opening), "{text}");
         assert_eq!(text.matches("\nc").count(), 600);
+    }
+
+    #[test]
+    fn a_long_list_explains_ten_problems_and_has_the_kinds_of_all_in_its_rows() {
+        let finding = TenantFinding {
+            kind: "pbx_failing".into(),
+            domain: String::new(),
+            text: "Silent.".into(),
+            remedy: String::new(),
+        };
+        let tenant = |number: usize| Tenant {
+            name: format!("c{number}"),
+            state: TenantState::Active,
+            findings: Some(Vec::from_iter((number >= 100).then(|| finding.clone()))),
+            ..Tenant::default()
+        };
+
+        let text = list(&Tenants { tenants: (0..400).map(tenant).collect() });
+
+        assert!(text.matches("Silent.").count() == 10 && text.contains("\nand 290 more;"), "{text}");
+        assert_eq!(text.lines().filter(|line| line.ends_with(" pbx_failing")).count(), 300);
     }
 
     #[tokio::test]

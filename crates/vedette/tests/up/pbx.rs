@@ -67,6 +67,30 @@ fn states_and_lamps_follow_the_pbx_until_it_is_lost_also_after_a_restart() {
 }
 
 #[test]
+fn each_dead_relayed_pbx_is_down_also_if_one_ping_cannot_name_all() {
+    let folder = tempfile::tempdir().unwrap();
+    let server = start(&folder, "[]");
+    let silent = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
+    let pbx =
+        json!({ "server": silent.local_addr().unwrap().to_string(), "upstream": true, "kind": "other" });
+    // With such long names, 40 domains exceed the header.
+    let domain = |number: usize| format!("c{number}.{0}.{0}.{0}.test", "x".repeat(60));
+    let store = |method: &str, path: String, body: &Value| {
+        until(&path, || send(&server, OPERATOR, method, &path, &body.to_string()).0 == 200);
+    };
+
+    for number in 0..40 {
+        store("PATCH", format!("/v1/tenants/c{number}"), &json!({ "domains": [domain(number)] }));
+        store("PUT", format!("/v1/pbxs/{}", domain(number)), &pbx);
+    }
+
+    until("all PBXs are down", || ctl_as_operator(&server, &["pbx"]).starts_with("40 PBXs: 40 down."));
+    assert!(ctl_as_operator(&server, &["pbx", &domain(39)]).contains("does not answer"));
+    assert!(ctl_as_operator(&server, &["tenant"]).starts_with("41 tenants: 40 pbx_failing, 1 active."));
+    assert_eq!(ctl_as_operator(&server, &["status"]).matches("40 PBXs: ").count(), 1);
+}
+
+#[test]
 fn a_call_needs_the_right_and_is_started_once() {
     let (folder, asterisk) = (tempfile::tempdir().unwrap(), Asterisk::start());
     let server = start(&folder, "[\"127.0.0.1\"]");
