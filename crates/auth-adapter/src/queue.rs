@@ -122,7 +122,7 @@ impl<T> CallQueue<T> {
     ) -> Result<Place, QueueFull> {
         let domain = if broken(Mutant::DomainsTakeNoTurns) { "" } else { domain };
         // The background waits longest, and would otherwise collect all places.
-        let length = if priority == CallPriority::Background { self.length.div_ceil(2) } else { self.length };
+        let length = if priority >= CallPriority::Reported { self.length.div_ceil(2) } else { self.length };
         if !self.shares.try_take(domain, length) {
             return Err(QueueFull);
         }
