@@ -324,7 +324,7 @@ impl PendingRequests {
                 return;
             }
             self.timers.pop_first();
-            self.queue.end_turn(key, TurnEnd::Unanswered);
+            self.queue.end_turn(key, TurnEnd::TimedOut);
             match self.entries.get_mut(&key) {
                 Some(entry) if entry.gives_up_at(&self.timings) > now => {
                     entry.begin_round();
@@ -442,7 +442,7 @@ impl PendingRequests {
 
     fn remove(&mut self, key: Key) -> Option<PendingRequest> {
         let entry = self.entries.remove(&key)?;
-        self.queue.end_turn(key, TurnEnd::Unanswered);
+        self.queue.end_turn(key, TurnEnd::Refused);
         self.timers.remove(&(entry.due, key));
         self.bytes -= entry.request.len();
         Some(entry)

@@ -65,8 +65,9 @@ pub enum BurstMethod {
 #[derive(Clone, Copy)]
 pub(super) enum TurnEnd {
     Answered,
-    /// A time-out, or a refusal by all managers.
-    Unanswered,
+    /// All managers have refused the request. The cause may concern only its domain, as at billing.
+    Refused,
+    TimedOut,
 }
 
 /// The hash of a served domain. All other domains have 0, or a sender could get any number of turns by inventing domains.
@@ -154,7 +155,8 @@ impl BurstQueue {
                 let parts = if self.is_slowed { 1 } else { RESPONSES_PER_TURN };
                 self.earned_parts = (self.earned_parts + parts).min(MAX_PARTS);
             }
-            TurnEnd::Unanswered => self.slow_down(),
+            TurnEnd::Refused => self.earned_parts = self.earned_parts.saturating_sub(RESPONSES_PER_TURN),
+            TurnEnd::TimedOut => self.slow_down(),
         }
     }
 
