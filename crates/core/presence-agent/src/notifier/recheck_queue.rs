@@ -31,7 +31,7 @@ pub(crate) struct RecheckQueue {
     /// The subscriptions that began with a former password, or whose tenant was suspended. They end in place of their next recheck.
     pub to_deactivate: BTreeSet<SubscriptionId>,
     /// Those whose end is to be proposed. They are in no lane: while billing fails a lane hardly moves, and a stolen phone would watch on.
-    due_deactivations: BTreeSet<SubscriptionId>,
+    due_deactivations: NewestFirst,
     /// The last subscription of `to_deactivate` that [`Self::forget_removed`] has checked in its present round.
     last_swept: Option<SubscriptionId>,
     /// The deactivations that were proposed in the present interval, and the end of that interval.
@@ -83,6 +83,13 @@ struct Lane {
 struct Rotation {
     keys: BTreeSet<Key>,
     last: Option<Key>,
+}
+
+/// A set that returns its newest entry first. So the new password of a stolen phone does not wait behind the suspension of a large customer.
+#[derive(Debug, Default)]
+struct NewestFirst {
+    stack: Vec<SubscriptionId>,
+    members: BTreeSet<SubscriptionId>,
 }
 
 /// A walk in circles over the hashes of the accounts. All managers walk in this order, so the adapter's cache serves the later ones.
@@ -160,7 +167,7 @@ impl RecheckQueue {
     pub fn add(&mut self, id: SubscriptionId, watcher: &str) {
         let key = (account_hash(watcher), id);
         if self.to_deactivate.contains(&id) {
-            self.due_deactivations.insert(id);
+            self.due_deactivations.extend([id]);
         } else if !self.named.firsts.keys.contains(&key) {
             self.named.keys.keys.insert(key);
         }
@@ -200,7 +207,7 @@ impl RecheckQueue {
             self.interval_end = (now + Duration::from_millis(1)).rounded_up(TICK);
             self.deactivated = 0;
         }
-        if self.deactivated < Self::MAX_DEACTIVATIONS { self.due_deactivations.pop_first() } else { None }
+        if self.deactivated < Self::MAX_DEACTIVATIONS { self.due_deactivations.pop() } else { None }
     }
 
     /// Counts a proposed deactivation. A subscription that had ended already does not count.
@@ -314,7 +321,7 @@ impl RecheckQueue {
             self.report(invalidated, now);
         }
         self.named.keys.keys.extend(open.due);
-        self.due_deactivations.extend(&open.to_deactivate);
+        self.due_deactivations.extend(open.to_deactivate.iter().copied());
         self.to_deactivate.extend(open.to_deactivate);
     }
 
@@ -401,6 +408,22 @@ impl Rotation {
     }
 }
 
+impl NewestFirst {
+    fn extend(&mut self, ids: impl IntoIterator<Item = SubscriptionId>) {
+        self.stack.extend(ids.into_iter().filter(|id| self.members.insert(*id)));
+    }
+
+    fn pop(&mut self) -> Option<SubscriptionId> {
+        let id = self.stack.pop()?;
+        self.members.remove(&id);
+        Some(id)
+    }
+
+    fn is_empty(&self) -> bool {
+        self.stack.is_empty()
+    }
+}
+
 impl Walk {
     const ROUND: u128 = 1 << u64::BITS;
 
@@ -456,6 +479,17 @@ mod tests {
     }
 
     const BOB: &str = "bob@lab.test";
+
+    #[test]
+    fn a_deactivation_does_not_wait_behind_many_earlier_ones() {
+        let to_deactivate = (0..1_000).map(SubscriptionId).collect();
+        let mut queue = RecheckQueue { to_deactivate, ..RecheckQueue::default() };
+
+        (0..1_000).filter(|id| *id != 500).for_each(|id| queue.add(SubscriptionId(id), "many@acme.test"));
+        queue.add(SubscriptionId(500), BOB);
+
+        assert_eq!(queue.take_deactivation(Instant(0)), Some(SubscriptionId(500)));
+    }
 
     #[test]
     fn a_walk_asks_once_for_each_account_and_then_for_the_other_keys() {
