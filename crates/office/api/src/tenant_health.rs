@@ -75,7 +75,7 @@ pub async fn add_relay_errors(service: &ApiService, pbxs: &mut [json::Pbx]) {
     if !pbxs.iter().any(json::Pbx::is_upstream) {
         return;
     }
-    let mut errors = verdict::relay_errors(&Observations::of(&service.cluster.settled_status().await));
+    let mut errors = verdict::relay_errors(&Observations::of(&service.cluster.quick_status().await));
     for pbx in pbxs {
         pbx.state.relay_error = errors.remove(pbx.domain());
     }

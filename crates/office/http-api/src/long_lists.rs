@@ -151,7 +151,8 @@ impl ListRow for Pbx {
     fn state(&self) -> &str {
         let links = [&self.state.sip, &self.state.ami, &self.state.event_socket];
         let has = |status: PbxLinkStatus| links.into_iter().flatten().any(|link| link.status == status);
-        if let Some(problem) = &self.state.problem {
+        // The calls of a suspended customer are still relayed, so a failure of the relay goes before the suspension.
+        if let Some(problem) = self.state.problem.as_ref().filter(|_| self.state.relay_error.is_none()) {
             if *problem == reasons::customer_suspended().to_string() { "suspended" } else { "unused" }
         } else if self.state.relay_error.is_some() || has(PbxLinkStatus::Down) {
             "down"

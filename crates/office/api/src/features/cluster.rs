@@ -33,6 +33,11 @@ impl ClusterApi {
         self.settled_within(BRIEF_STATUS, READ_TIMEOUT).await
     }
 
+    /// Returns the brief status of the managers that answer as fast as to a probe, without a check of rights.
+    pub async fn quick_status(&self) -> Vec<StatusAnswer> {
+        self.managers.status_within(BRIEF_STATUS, PROBE_TIMEOUT).await
+    }
+
     async fn settled_within(&self, request: v1::StatusRequest, limit: Duration) -> Vec<StatusAnswer> {
         let managers = self.managers.status_within(request, limit).await;
         let nodes: Vec<_> = managers.iter().filter_map(|(_, answer)| answer.as_ref().ok()).collect();
