@@ -9,8 +9,8 @@
 //! hardly any source is throttled.
 //!
 //! Refusals of SUBSCRIBE and PUBLISH count only against these two methods. A phone repeats each of its keys, so the refused keys of an
-//! office exceed any limit, and would stop its emergency calls. Other refusals count against all methods, so that a scanner gets no
-//! second rate by changing its method.
+//! office exceed any limit, and would stop its emergency calls. Other refusals count against all methods. A source that is
+//! refused in both ways gets at most twice the limit.
 //!
 //! A manager's 480 takes back a manager's challenge; see [`Throttle::record_manager_response`].
 //!
