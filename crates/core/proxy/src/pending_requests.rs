@@ -324,7 +324,9 @@ impl PendingRequests {
                 return;
             }
             self.timers.pop_first();
-            self.queue.end_turn(key, TurnEnd::TimedOut);
+            // The timer of a request that all managers have refused is only its pause before the 503.
+            let is_refused = self.entries.get(&key).is_some_and(PendingRequest::is_refused);
+            self.queue.end_turn(key, if is_refused { TurnEnd::Refused } else { TurnEnd::TimedOut });
             match self.entries.get_mut(&key) {
                 Some(entry) if entry.gives_up_at(&self.timings) > now => {
                     entry.begin_round();

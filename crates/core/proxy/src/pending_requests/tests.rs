@@ -575,6 +575,21 @@ fn a_manager_that_stays_unreachable_does_not_slow_a_burst_down() {
 }
 
 #[test]
+fn a_refusal_by_all_managers_takes_only_one_turn_from_a_burst() {
+    let mut pending = with_queue(1_000);
+    let after_pause = START + ProxyTimings::default().pause;
+
+    for manager in order() {
+        pending.refused(Key(0), manager, &all(Live), START);
+    }
+    pending.handle_timeout(&all(Live), after_pause);
+    pending.answered(Key(1), after_pause);
+    pending.send_queued(&all(Live), after_pause);
+
+    assert_eq!(pending.queued(), 998);
+}
+
+#[test]
 fn managers_that_answer_nothing_in_time_get_few_further_requests() {
     let mut pending = with_queue(1_000);
 
