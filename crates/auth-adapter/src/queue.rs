@@ -121,8 +121,14 @@ impl<T> CallQueue<T> {
         now: Instant,
     ) -> Result<Place, QueueFull> {
         let domain = if broken(Mutant::DomainsTakeNoTurns) { "" } else { domain };
-        // The background waits longest, and would otherwise collect all places.
-        let length = if priority >= CallPriority::Reported { self.length.div_ceil(2) } else { self.length };
+        let half = self.length.div_ceil(2);
+        // The background waits longest, and would otherwise collect all places. A reported account does not count the places of clients,
+        // or a block would not act before a long burst has ended.
+        let length = match priority {
+            CallPriority::Registration | CallPriority::NewKey => self.length,
+            CallPriority::Reported => self.length.min(half + self.for_clients.calls.len()),
+            CallPriority::Background => half,
+        };
         if !self.shares.try_take(domain, length) {
             return Err(QueueFull);
         }

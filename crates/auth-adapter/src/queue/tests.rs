@@ -1,7 +1,7 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use super::CallPriority::{Background, NewKey, Registration};
+use super::CallPriority::{Background, NewKey, Registration, Reported};
 use super::*;
 
 const RULES: QueueRules =
@@ -57,6 +57,17 @@ fn neither_one_domain_nor_the_background_fills_the_queue() {
     while queue.push((), "a", NewKey, START).is_ok() {}
 
     assert!(queue.push((), "b", NewKey, START).is_ok());
+}
+
+#[test]
+fn reported_accounts_get_places_beside_a_burst_but_never_more_than_half() {
+    let places_beside = |keys| {
+        let mut queue = CallQueue::new(QueueRules { length: 100, ..RULES });
+        (0..keys).for_each(|_| _ = queue.push((), "a", NewKey, START).unwrap());
+        (0..100).filter(|domain| queue.push((), &domain.to_string(), Reported, START).is_ok()).count()
+    };
+
+    assert_eq!([places_beside(0), places_beside(60)], [50, 40]);
 }
 
 #[test]

@@ -24,6 +24,7 @@ pub struct Fetches {
 
 type SharedFetch = OnceCell<Result<Fetched, BillingFailure>>;
 
+/// Not a `limits::Cache`, which counts entries: a response may have any size, so this limit is in bytes.
 #[derive(Default)]
 struct Copies {
     by_request: BTreeMap<Arc<str>, Arc<ResponseCopy>>,
