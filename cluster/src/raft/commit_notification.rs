@@ -13,13 +13,15 @@
 use std::time::Duration;
 
 use openraft::raft::AppendEntriesRequest;
+use placement::timeouts;
 use tokio::time::Instant;
 
 use super::{LogId, Membership, TypeConfig};
+use crate::leadership::timings::RaftTimings;
 use crate::planted::Planted;
 
-/// Well below the usual heartbeat interval.
-const MOMENT: Duration = Duration::from_millis(20);
+/// How long a follower's confirmation counts as fresh.
+const MOMENT: Duration = timeouts::below(Duration::from_millis(20), RaftTimings::DEFAULT.heartbeat);
 
 /// What one follower has confirmed. It belongs to a link, which openraft creates for each leadership.
 #[derive(Debug, Default)]

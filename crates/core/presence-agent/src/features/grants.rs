@@ -11,7 +11,7 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 use limits::Cache;
-use placement::PresentityKey;
+use placement::{PresentityKey, timeouts};
 use presence::time::Timestamp;
 use proto::v1;
 use proto::v1::command::Kind;
@@ -44,7 +44,7 @@ struct Changes {
 }
 
 /// Longer than a commit or a takeover takes.
-const LATELY: Duration = Duration::from_secs(60);
+const LATELY: Duration = timeouts::above(Duration::from_secs(60), timeouts::WRITE_DEADLINE);
 /// The accounts in [`Grants::named_at`].
 const MAX_NAMED_LATELY: usize = 20_000;
 /// The limits of one command. A command stays near 32 KiB, and applying it delays no NOTIFY noticeably.

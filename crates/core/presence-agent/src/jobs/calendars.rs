@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use calendar::{LastRead, Meeting, UserCalendar};
 use document_kinds::DocumentKind;
-use placement::PresentityKey;
+use placement::{PresentityKey, timeouts};
 use presence::position::Position;
 use presence::status::Status;
 use presence::time::{Lifetime, Timestamp};
@@ -76,7 +76,7 @@ const OVERDUE: Lifetime = Lifetime(2);
 /// The seconds by which the expiry of the source may differ from the end of the meeting.
 const TOLERANCE: u32 = 5;
 /// Longer than the time for which the log repeats a command.
-const SETTLE: Duration = Duration::from_secs(60);
+const SETTLE: Duration = timeouts::above(Duration::from_secs(60), timeouts::WRITE_DEADLINE);
 /// The longest time between two visits, because meetings follow the wall clocks, which may be set.
 const MAX_WAIT: Duration = Duration::from_secs(600);
 

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
 use std::time::Duration;
 
-use placement::PresentityKey;
+use placement::{PresentityKey, timeouts};
 use sip::Instant;
 
 use crate::auth::{Authorisation, BillingDecision, Invalidated};
@@ -121,7 +121,7 @@ impl RecheckQueue {
     /// Reported accounts stored. Above: every account counts as reported for a minute.
     const ACCOUNTS: usize = 10_000;
     /// How long a report has effect: longer than a takeover, a commit or a request to billing takes.
-    const LATELY: Duration = Duration::from_secs(60);
+    const LATELY: Duration = timeouts::above(Duration::from_secs(60), timeouts::WRITE_DEADLINE);
     const PAUSE: Duration = Duration::from_secs(2);
 
     /// Records a report of billing. The caller passes the subscriptions of named accounts to [`Self::add_account`].

@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use limits::GrowingPause;
+use placement::timeouts;
 use sip::header::subscription_state::Substate;
 use sip::remote::{CONNECTION, SubscriberTag};
+use sip::transaction::TRANSACTION_LIFETIME;
 use sip::{Instant, Message, Name};
 use tracing::debug;
 
@@ -22,7 +24,7 @@ const AFTER_REFUSAL: Duration = Duration::from_secs(15);
 const AFTER_ERROR: Duration = Duration::from_secs(2);
 const MAX_PAUSE: Duration = Duration::from_secs(300);
 /// A refresh precedes the end by more than a transaction lasts.
-const MARGIN: Duration = Duration::from_secs(40);
+const MARGIN: Duration = timeouts::above(Duration::from_secs(40), TRANSACTION_LIFETIME);
 /// How long a NOTIFY may follow the 2xx.
 const NOTIFY_WAIT: Duration = Duration::from_secs(16);
 /// The characters of a server's reason phrase that operators see.

@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use placement::GroupId;
+use placement::{GroupId, timeouts};
 use sip::Instant;
 use tracing::debug;
 
@@ -30,7 +30,7 @@ struct HeldReply {
 }
 
 /// Longer than a manager takes to find that a group has no majority.
-const RECORD_TIMEOUT: Duration = Duration::from_secs(4);
+const RECORD_TIMEOUT: Duration = timeouts::above(Duration::from_secs(4), timeouts::FAILOVER);
 
 impl HeldReplies {
     /// Takes the reply to a write that this replica has applied.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use document_kinds::DocumentKind;
-use placement::PresentityKey;
+use placement::{PresentityKey, timeouts};
 use presence::document_summary::summarize;
 use presence::format::dialog_info;
 use presence::package;
@@ -33,7 +33,7 @@ const ASK_AGAIN: Duration = Duration::from_secs(3);
 /// The time for a PBX to store a registration that it has answered.
 const AFTER_REGISTRATION: Duration = Duration::from_secs(1);
 /// Longer than a command waits for the log.
-const COMMAND_TIME: Duration = Duration::from_secs(40);
+const COMMAND_TIME: Duration = timeouts::above(Duration::from_secs(40), timeouts::WRITE_DEADLINE);
 
 impl Job for PbxSources {
     fn found(&mut self, key: &PresentityKey, presentity: &Presentity, cx: &Context<'_>) -> bool {
