@@ -38,12 +38,8 @@ impl Notifier {
         // The report covers the subscriptions that are on their way to the log, or that this node takes over soon.
         let keys = domains.iter().map(|domain| PresentityKey::of_domain(domain)).collect();
         self.rechecks.report(&Invalidated::Accounts(keys), cx.now.monotonic);
-        let is_inside = |address: &str| domains.contains(catalogue::domain_of(address));
-        for (id, subscription) in cx.shard.subscriptions() {
-            let dialog = &subscription.dialog;
-            if is_inside(dialog.watcher()) || is_inside(dialog.presentity()) {
-                self.recheck_later(cx, id);
-            }
+        for (id, _) in domains.iter().flat_map(|domain| cx.shard.subscriptions_in_domain(domain)) {
+            self.recheck_later(cx, id);
         }
         for id in self.lists.with_users_in(domains) {
             self.recheck_later(cx, id);
@@ -88,8 +84,9 @@ impl Notifier {
     /// Marks the subscriptions by and to the users of suspended tenants. They end even if the tenant is resumed first, because their
     /// watchers may have missed a change.
     pub fn note_suspensions(&mut self, cx: &Context<'_>) {
-        for (id, subscription) in cx.shard.subscriptions() {
-            if subscription.owner == cx.config.node && is_suspended(cx, &subscription.dialog) {
+        let domains = cx.env.tenancy.suspended_domains().iter();
+        for (id, subscription) in domains.flat_map(|domain| cx.shard.subscriptions_in_domain(domain)) {
+            if subscription.owner == cx.config.node {
                 self.rechecks.to_deactivate.insert(id);
                 self.rechecks.add(id, subscription.dialog.watcher());
             }

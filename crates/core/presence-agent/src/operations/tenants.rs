@@ -45,7 +45,7 @@ pub(crate) fn stored_in(cx: &Context<'_>, domain: &str) -> Vec<PresentityKey> {
     let users = cx.shard.presentities().filter(|(key, _)| key.domain() == domain && !key.is_domain());
     if cx.env.tenancy.is_being_removed(domain) {
         let with_state = users.filter(|(_, state)| is_lasting(state) || has_status(state));
-        let live = cx.shard.subscriptions().filter(|(_, subscription)| subscription.is_live());
+        let live = cx.shard.subscriptions_in_domain(domain);
         let watchers = live
             .map(|(_, subscription)| subscription.dialog.watcher())
             .filter(|watcher| domain_of(watcher) == domain);

@@ -9,6 +9,7 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::net::SocketAddr;
 use std::ops::Bound::{Excluded, Included};
 
+use catalogue::domain_of;
 use placement::{NodeId, PresentityKey, Slot};
 use presence::position::Position;
 use presence::repeat::IdempotencyKey;
@@ -28,6 +29,8 @@ pub(super) struct Indexes {
     pub owners: Tally<NodeId>,
     /// The live subscriptions.
     watchers: Watchers,
+    /// The number of live subscriptions by each of their [`domain_keys`]. A phone has many keys, so this is much smaller than `watchers`.
+    accounts_by_domain: Tally<(u64, u64)>,
     /// The ended subscriptions that are kept because their watchers wait for approval.
     waiting: Watchers,
     /// The number of live subscriptions of each watcher that depend on a vouch.
@@ -81,6 +84,7 @@ impl Indexes {
         self.counted
             .extend(lost.map(|account| (account, -1)).into_iter().chain(gained.map(|account| (account, 1))));
         self.waiting.replace(id, [before, after], Subscription::is_kept_waiting);
+        self.note_domains(before, after);
         let vouched_watcher = |subscription: &Subscription| {
             subscription.needs_vouch().then(|| PresentityKey::restored(subscription.dialog.watcher()))
         };
@@ -97,6 +101,20 @@ impl Indexes {
             self.listeners.replace(before.map(|origin| origin.listener), after.map(|origin| origin.listener));
             self.udp_flows
                 .replace(before.and_then(|origin| origin.udp_flow), after.and_then(|origin| origin.udp_flow));
+        }
+    }
+
+    fn note_domains(&mut self, before: Option<&Subscription>, after: Option<&Subscription>) {
+        let [before, after] = [before, after].map(|subscription| {
+            let dialog = &subscription.filter(|subscription| subscription.is_live())?.dialog;
+            Some((dialog.watcher(), dialog.presentity()))
+        });
+        if before == after {
+            return;
+        }
+        let [lost, gained] = [before, after].map(|parties| parties.map(domain_keys).unwrap_or_default());
+        for (lost, gained) in lost.into_iter().zip(gained) {
+            self.accounts_by_domain.replace(lost, gained);
         }
     }
 
@@ -235,6 +253,15 @@ impl Domains {
 /// Returns the first route of a live subscription.
 fn first_route(subscription: &Subscription) -> Option<&str> {
     subscription.dialog.route_set().next().filter(|_| subscription.is_live())
+}
+
+/// Returns the keys under which a subscription counts for the domain of its watcher, and for that of its presentity if that is another
+/// domain. A key has the hashes of the domain and of the watcher.
+fn domain_keys((watcher, presentity): (&str, &str)) -> [Option<(u64, u64)>; 2] {
+    let account = account_hash(watcher);
+    let own = domain_of(watcher);
+    let other = Some(domain_of(presentity)).filter(|domain| *domain != own);
+    [Some(own), other].map(|domain| Some((placement::hash(domain?.as_bytes()), account)))
 }
 
 /// The keys under which the first route of a subscription counts.
@@ -492,6 +519,20 @@ impl Shard {
     /// Returns the live subscriptions at all owners, each behind the [`account_hash`] of its watcher, in that order and from this hash on.
     pub fn subscriptions_by_account(&self, from: u64) -> impl Iterator<Item = (u64, SubscriptionId)> {
         self.indexes.watchers.0.iter_from((from, SubscriptionId(0))).copied()
+    }
+
+    /// Returns the live subscriptions by and to the users of a domain, at all owners. It reads only the subscriptions of their watchers.
+    pub fn subscriptions_in_domain(
+        &self,
+        domain: &str,
+    ) -> impl Iterator<Item = (SubscriptionId, &Subscription)> {
+        let hash = placement::hash(domain.as_bytes());
+        let accounts = self.indexes.accounts_by_domain.0.range((hash, 0)..=(hash, u64::MAX));
+        let ids = accounts.flat_map(|((_, account), _)| self.indexes.watchers.of_hash(*account));
+        let of_accounts = ids.filter_map(|id| Some((id, self.subscription(id)?.as_ref())));
+        of_accounts.filter(move |(_, Subscription { dialog, .. })| {
+            domain_of(dialog.watcher()) == domain || domain_of(dialog.presentity()) == domain
+        })
     }
 
     /// Returns the live subscriptions of a watcher at all owners.

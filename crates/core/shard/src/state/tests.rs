@@ -318,6 +318,25 @@ fn the_totals_match_the_records_and_survive_a_snapshot() {
 }
 
 #[test]
+fn a_live_subscription_is_found_by_the_domains_of_its_watcher_and_its_presentity() {
+    let request = |repeat, cseq, expires| {
+        let request = subscribe(repeat, cseq, expires, 1);
+        Kind::Subscribe(with_fields(&request, |fields| fields.watcher = "bob@branch.test"))
+    };
+    let found = |shard: &Shard| {
+        ["branch.test", "lab.test", "other.test"].map(|domain| shard.subscriptions_in_domain(domain).count())
+    };
+    let mut shard = Shard::default();
+
+    shard.apply(request(1, 1, 600), at(1), Timestamp(0));
+    let live = found(&shard);
+    shard.apply(request(2, 2, 0), at(2), Timestamp(0));
+
+    assert_eq!([live, found(&shard)], [[1, 1, 0], [0, 0, 0]]);
+    assert_eq!(shard.indexes, Shard::restore(shard.snapshot().chunks(), 2).unwrap().indexes);
+}
+
+#[test]
 fn an_id_contains_the_slot_and_differs_with_the_tag() {
     let ids = ["3da-one", "3da-other", "3ff-one"].map(|tag| SubscriptionId::of(tag).unwrap());
 

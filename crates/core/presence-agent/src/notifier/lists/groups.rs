@@ -173,7 +173,7 @@ impl Lists {
     fn set_stored(&mut self, cx: &mut Context<'_>, stored: ListChanges) {
         let mut changed = BTreeSet::new();
         for (key, stored) in stored {
-            for (id, place) in self.indexed(&key) {
+            for (id, place) in self.index.watches_of(&key) {
                 changed.insert(id);
                 if place != SOURCE {
                     self.authorise(cx, id, place);

@@ -7,6 +7,7 @@
 
 mod body;
 mod groups;
+mod index;
 mod questions;
 mod rights;
 mod stored;
@@ -18,6 +19,7 @@ use std::time::Duration;
 use body::Fresh;
 use catalogue::{CatalogueNews, Tenancy, TenantChanges};
 use groups::Groups;
+use index::WatchIndex;
 use placement::PresentityKey;
 use presence::format::resource_lists::MAX_ENTRIES;
 use presence::position::Position;
@@ -40,8 +42,7 @@ use crate::shard::{Subscription, SubscriptionId};
 #[derive(Debug, Default)]
 pub(crate) struct Lists {
     lists: BTreeMap<SubscriptionId, List>,
-    /// The watches by their entries and main addresses, and with [`SOURCE`] the stored lists from which a list was made.
-    index: BTreeSet<(PresentityKey, SubscriptionId, Place)>,
+    index: WatchIndex,
     /// The lists that name the list of a tenant or a department, by the hash of its domain.
     of_catalogue: BTreeSet<(u64, SubscriptionId)>,
     stored: StoredLists,
@@ -175,13 +176,13 @@ impl Lists {
             self.outdated.extend(lists.map(|(_, id)| *id));
         }
         for key in &news.people {
-            self.outdated.extend(self.indexed(key).into_iter().map(|(id, _)| id));
+            self.outdated.extend(self.index.watches_of(key).into_iter().map(|(id, _)| id));
         }
     }
 
-    /// Returns the lists whose watcher, address or entries are in some domains. Reads the entries of all lists.
+    /// Returns the lists whose sources or entries are in some domains.
     pub fn with_users_in(&self, domains: &BTreeSet<String>) -> BTreeSet<SubscriptionId> {
-        self.index.iter().filter(|(key, ..)| domains.contains(key.domain())).map(|(_, id, _)| *id).collect()
+        domains.iter().flat_map(|domain| self.index.lists_in(domain)).collect()
     }
 
     /// Adds a list, or takes the record of a known list after a request or a new epoch. `first_version` is that of the
@@ -214,7 +215,7 @@ impl Lists {
 
     pub fn disown(&mut self, id: SubscriptionId) {
         if let Some(list) = self.lists.remove(&id) {
-            list.keys(id).for_each(|key| _ = self.index.remove(&key));
+            list.keys(id).for_each(|key| self.index.remove(key));
             list.catalogue_keys(id).for_each(|key| _ = self.of_catalogue.remove(&key));
         }
     }
@@ -239,10 +240,10 @@ impl Lists {
 
     /// Reads the state of one watch again, of a list or of a plain subscription.
     pub fn mark_entry(&mut self, id: SubscriptionId, key: &PresentityKey) {
-        let places = self.index.range((key.clone(), id, 0)..(key.clone(), id, SOURCE));
+        let places = self.index.places(key, id);
         if let Some(list) = self.lists.get_mut(&id) {
             list.has_had_change = true;
-            places.for_each(|(.., place)| list.mark(*place));
+            places.for_each(|place| list.mark(place));
         }
         self.woken.insert(id);
     }
@@ -296,9 +297,7 @@ impl Lists {
         }
         let lost = list.in_flight.take();
         if std::mem::take(&mut list.has_lost_entries) {
-            peers.retain(id, |user| {
-                self.index.range((user.clone(), id, 0)..(user.clone(), id, SOURCE)).next().is_some()
-            });
+            peers.retain(id, |user| self.index.places(user, id).next().is_some());
         }
 
         list.needs_full |= lost.as_ref().is_some_and(|lost| lost.was_needed);
@@ -386,7 +385,7 @@ impl Lists {
         if !is_new && sources == list.sources && list.watches.iter().map(|watch| &watch.entry).eq(&entries) {
             return;
         }
-        list.keys(id).for_each(|key| _ = self.index.remove(&key));
+        list.keys(id).for_each(|key| self.index.remove(key));
         list.catalogue_keys(id).for_each(|key| _ = self.of_catalogue.remove(&key));
         let by_uri = |watch: Watch| (watch.entry.uri(), watch);
         let mut before: BTreeMap<_, _> = std::mem::take(&mut list.watches).into_iter().map(by_uri).collect();
@@ -411,7 +410,7 @@ impl Lists {
         list.stale.clear();
         list.awaited.clear();
         list.fresh.clear();
-        self.index.extend(list.keys(id));
+        list.keys(id).for_each(|key| self.index.insert(key));
         self.of_catalogue.extend(list.catalogue_keys(id));
         self.timers.insert((list.begin_full(cx.now.monotonic), id));
         self.woken.insert(id);
@@ -419,7 +418,7 @@ impl Lists {
     }
 
     fn mark_presentity(&mut self, key: &PresentityKey) {
-        for (id, place) in self.indexed(key) {
+        for (id, place) in self.index.watches_of(key) {
             let Some(list) = self.lists.get_mut(&id).filter(|_| place != SOURCE) else { continue };
             list.has_had_change = true;
             // An answer that arrives after the report of a change includes that change.
@@ -428,11 +427,6 @@ impl Lists {
                 self.woken.insert(id);
             }
         }
-    }
-
-    fn indexed(&self, key: &PresentityKey) -> Vec<(SubscriptionId, Place)> {
-        let from = self.index.range((key.clone(), SubscriptionId(0), 0)..);
-        from.take_while(|(found, ..)| found == key).map(|(_, id, place)| (*id, *place)).collect()
     }
 }
 

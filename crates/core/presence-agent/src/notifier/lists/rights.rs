@@ -112,7 +112,7 @@ impl Lists {
 
     /// Asks billing again about the watches of an address in all lists.
     pub fn authorise_watches_of(&mut self, cx: &mut Context<'_>, address: &PresentityKey) {
-        for (id, place) in self.indexed(address) {
+        for (id, place) in self.index.watches_of(address) {
             if place != SOURCE {
                 self.authorise(cx, id, place);
             }
@@ -230,7 +230,7 @@ impl Lists {
             return;
         }
         if let Some(before) = watch.decision.take().filter(|before| before.main != watch.entry.key) {
-            self.index.remove(&(before.main, id, place));
+            self.index.remove((before.main, id, place));
         }
         self.index.insert((decision.main.clone(), id, place));
         watch.decision = Some(decision);

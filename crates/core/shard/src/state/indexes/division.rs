@@ -9,13 +9,20 @@ use std::sync::Arc;
 
 use placement::{PresentityKey, Slot};
 
-use super::{Indexes, Origin, Tally, account_hash, first_route};
+use super::{Indexes, Origin, Tally, account_hash, domain_keys, first_route};
 use crate::records::presentity::{IndexChange, RecordCounts};
 use crate::state::slots::{SlotState, Slots};
 
-/// The origin and the number of the live subscriptions of each watcher with each route set, by its address in memory. The dialogs of a phone share one copy,
-/// so each copy is parsed once. The addresses do not affect the sums.
-type RouteCounts = BTreeMap<(*const u8, u64), (Option<Origin>, usize)>;
+/// The live subscriptions of each watcher with each route set, by its address in memory. The dialogs of a phone share one copy, so each copy
+/// is parsed once. The addresses do not affect the sums.
+type RouteCounts = BTreeMap<(*const u8, u64), PhoneCount>;
+
+struct PhoneCount {
+    origin: Option<Origin>,
+    /// The first of the [`domain_keys`], which depends only on the watcher.
+    own_domain: Option<(u64, u64)>,
+    count: usize,
+}
 
 impl Indexes {
     /// Removes the entries of the records in `moved`, and returns them. The indexes of documents are left to the caller.
@@ -41,7 +48,10 @@ impl Indexes {
             child.count_subscriptions(slot, &mut routes);
             update(Arc::make_mut(slot));
         }
-        for (origin, count) in routes.into_values() {
+        for PhoneCount { origin, own_domain, count } in routes.into_values() {
+            if let Some(key) = own_domain {
+                child.accounts_by_domain.add(key, count);
+            }
             let Some(Origin { network, listener, udp_flow }) = origin else { continue };
             child.sources.add(network, count);
             child.listeners.add(listener, count);
@@ -51,6 +61,7 @@ impl Indexes {
         }
         self.ended -= child.ended;
         self.owners.subtract(&child.owners);
+        self.accounts_by_domain.subtract(&child.accounts_by_domain);
         self.vouched.subtract(&child.vouched);
         self.sources.subtract(&child.sources);
         self.listeners.subtract(&child.listeners);
@@ -73,11 +84,17 @@ impl Indexes {
                 self.vouched.add(PresentityKey::restored(subscription.dialog.watcher()), 1);
             }
             if subscription.is_live() {
-                let account = account_hash(subscription.dialog.watcher());
-                let origin = || first_route(subscription).and_then(|route| Origin::of(route, account));
-                let key = (subscription.dialog.route_lines().as_ptr(), account);
-                let (_, count) = routes.entry(key).or_insert_with(|| (origin(), 0));
-                *count += 1;
+                let dialog = &subscription.dialog;
+                let account = account_hash(dialog.watcher());
+                let [own_domain, other_domain] = domain_keys((dialog.watcher(), dialog.presentity()));
+                if let Some(key) = other_domain {
+                    self.accounts_by_domain.add(key, 1);
+                }
+                let phone = routes.entry((dialog.route_lines().as_ptr(), account)).or_insert_with(|| {
+                    let origin = first_route(subscription).and_then(|route| Origin::of(route, account));
+                    PhoneCount { origin, own_domain, count: 0 }
+                });
+                phone.count += 1;
             }
         }
     }
@@ -108,6 +125,9 @@ fn prefetch_subscriptions(slot: &SlotState) {
             subscription.ended,
         ));
         black_box((subscription.dialog.numbers.is_vouched, subscription.dialog.route_lines()));
-        black_box(subscription.dialog.watcher().bytes().next());
+        black_box((
+            subscription.dialog.watcher().bytes().next(),
+            subscription.dialog.presentity().bytes().next(),
+        ));
     }
 }

@@ -60,6 +60,20 @@ fn the_parent_keeps_nothing_of_a_moved_slot_and_refuses_it_after_a_snapshot_too(
 }
 
 #[test]
+fn a_subscription_from_another_domain_is_found_by_its_domains_only_in_the_group_of_its_slot() {
+    let mut parent = booted(&[1]);
+    let request = with_fields(&subscribe(1, 1, 600, 1), |fields| fields.watcher = "bob@branch.test");
+    parent.apply(Kind::Subscribe(request), at(2), Timestamp(0));
+
+    let child = split_off_alice(&mut parent);
+
+    let found = |shard: &Shard| {
+        ["branch.test", "lab.test"].map(|domain| shard.subscriptions_in_domain(domain).count())
+    };
+    assert_eq!([found(&parent), found(&child)], [[0, 0], [1, 1]]);
+}
+
+#[test]
 fn both_groups_keep_the_rules_of_a_domain_and_the_owners_of_addresses() {
     let (domain, number) = (PresentityKey::of_domain("lab.test"), PresentityKey::restored("201@lab.test"));
     let stored = [(&domain, DocumentKind::Rules, "<ruleset/>"), (&number, DocumentKind::AddressOf, ALICE)];
