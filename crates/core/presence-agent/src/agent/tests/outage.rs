@@ -356,10 +356,11 @@ fn a_new_password_ends_the_subscriptions_at_once_while_billing_fails_or_hangs() 
     for hangs in [false, true] {
         let (mut office, call) = subscribed(answers);
         for number in 0..RecheckQueue::MAX_OPEN {
-            office.watch(ANN, &format!("u{number}@lab.test"), "dialog");
+            office.watch("eve@lab.test", &format!("u{number}@lab.test"), "dialog");
         }
         fail(&mut office);
         office.is_billing_slow = hangs;
+        office.input_at_once(named("eve@lab.test"));
         office.input_at_once(named(ANN));
 
         office.input_at_once(Input::NewPasswords(vec![PresentityKey::restored(ANN)]));
