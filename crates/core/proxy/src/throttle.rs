@@ -8,9 +8,9 @@
 //! answer their challenges stay at zero, and a phone that repeats its request without a password does not. With `auth = "open"`
 //! hardly any source is throttled.
 //!
-//! Refusals of SUBSCRIBE and PUBLISH count only against these two methods. A phone repeats each of its keys, so the refused keys of an
-//! office exceed any limit, and would stop its emergency calls. Other refusals count against all methods. A source that is
-//! refused in both ways gets at most twice the limit.
+//! A refusal counts against the requests of its own [`Urgency`] and below. Phones with an old password repeat their keys and their
+//! registrations, so the refusals of an office exceed any limit, and would stop its emergency calls. A source that is refused in all three
+//! ways gets at most three times the limit.
 //!
 //! A manager's 480 takes back a manager's challenge; see [`Throttle::record_manager_response`].
 //!
@@ -93,14 +93,21 @@ struct Count {
 
 #[derive(Clone, Copy, Debug, Default)]
 struct RefusalCounts {
-    /// All refusals. Limits SUBSCRIBE and PUBLISH.
-    all: LeakyBucket,
-    /// The refusals of other methods than SUBSCRIBE and PUBLISH. Limits those other methods.
-    without_presence: LeakyBucket,
-    /// The part of `all` that a 480 may take back: the challenges of managers that no success or 480 has followed.
+    /// For each [`Urgency`], the refusals that count against it.
+    by_urgency: [LeakyBucket; 3],
+    /// The refusals that a 480 may take back: the challenges of managers that no success or 480 has followed.
     open_challenges: LeakyBucket,
     /// Responses to requests above the limit.
     answers: LeakyBucket,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Urgency {
+    /// SUBSCRIBE and PUBLISH.
+    Presence,
+    /// REGISTER, and the remaining methods.
+    Registration,
+    Call,
 }
 
 /// Requests with credentials are admitted up to this many bursts of refusals: phones with correct credentials may share the
@@ -139,6 +146,16 @@ impl HasCredentials {
         match request.header(Name::Authorization).or_else(|| request.header(Name::ProxyAuthorization)) {
             Some(_) => HasCredentials::Present,
             None => HasCredentials::Absent,
+        }
+    }
+}
+
+impl Urgency {
+    fn of(method: Method) -> Urgency {
+        match method {
+            Method::Subscribe | Method::Publish => Urgency::Presence,
+            Method::Invite => Urgency::Call,
+            _ => Urgency::Registration,
         }
     }
 }
@@ -183,7 +200,7 @@ impl Throttle {
         };
         // A dropped request counts as a use too, so that an active source is not forgotten.
         let Some(counts) = self.refusals.get(&source) else { return Admission::Pass };
-        let count = if is_presence(method) { counts.all } else { counts.without_presence };
+        let count = counts.by_urgency[Urgency::of(method) as usize];
         if count.has_room(max, f64::from(self.limits.per_second), now) {
             return Admission::Pass;
         }
@@ -203,7 +220,7 @@ impl Throttle {
         now: Instant,
     ) {
         self.record_response(source, status, method, now);
-        if !is_presence(method) {
+        if Urgency::of(method) != Urgency::Presence {
             return;
         }
         let rate = f64::from(self.limits.per_second);
@@ -213,7 +230,7 @@ impl Throttle {
             401 => counts.open_challenges.raise(ceiling, rate, now),
             480 if !counts.open_challenges.is_empty(rate, now) => {
                 counts.open_challenges.lower(rate, now);
-                counts.all.lower(rate, now);
+                counts.by_urgency[Urgency::Presence as usize].lower(rate, now);
             }
             _ => {}
         }
@@ -225,21 +242,21 @@ impl Throttle {
         if rate == 0.0 {
             return;
         }
+        let urgency = Urgency::of(method);
         if counts_as_refusal(status) {
             let ceiling = self.ceiling();
             let counts = self.refusals.get_or_default(source);
-            counts.all.raise(ceiling, rate, now);
-            if !is_presence(method) {
-                counts.without_presence.raise(ceiling, rate, now);
+            for count in &mut counts.by_urgency[..=urgency as usize] {
+                count.raise(ceiling, rate, now);
             }
         } else if proves_identity(status, method)
             && let Some(counts) = self.refusals.get(&source)
         {
-            counts.all.lower(rate, now);
-            if is_presence(method) {
+            for count in &mut counts.by_urgency[..=urgency as usize] {
+                count.lower(rate, now);
+            }
+            if urgency == Urgency::Presence {
                 counts.open_challenges.lower(rate, now);
-            } else {
-                counts.without_presence.lower(rate, now);
             }
         }
     }
@@ -262,10 +279,6 @@ fn refuse_or_drop(answers: &mut LeakyBucket, per_second: u32, now: Instant) -> A
     }
     answers.raise(per_second, per_second, now);
     Admission::Refuse
-}
-
-fn is_presence(method: Method) -> bool {
-    matches!(method, Method::Subscribe | Method::Publish)
 }
 
 /// All 4xx count, not only challenges, because a request may be refused before it is challenged. 5xx count not: an overload is no
@@ -463,7 +476,19 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn refused_calls_stop_all_methods_and_accepted_keys_admit_no_further_call() {
+    fn refused_registrations_stop_no_call() {
+        let mut throttle = Throttle::new(NO_RATE, BOUNDS);
+
+        for _ in 0..1_000 {
+            throttle.record_response(flooder(), 403, Method::Register, at(0));
+        }
+
+        let methods = [Method::Invite, Method::Register, Method::Subscribe];
+        assert_eq!(methods.map(|method| passes(&mut throttle, method)), [true, false, false]);
+    }
+
+    #[test]
+    fn refused_calls_stop_all_methods_and_only_an_accepted_call_admits_another() {
         let mut throttle = Throttle::new(NO_RATE, BOUNDS);
         for _ in 0..100 {
             throttle.record_response(flooder(), 407, Method::Invite, at(0));
@@ -472,9 +497,10 @@ pub(crate) mod tests {
         assert_eq!(methods.map(|method| passes(&mut throttle, method)), [false; 3]);
 
         throttle.record_response(flooder(), 200, Method::Subscribe, at(0));
+        throttle.record_response(flooder(), 200, Method::Register, at(0));
         assert!(!passes(&mut throttle, Method::Invite));
 
-        throttle.record_response(flooder(), 200, Method::Register, at(0));
+        throttle.record_response(flooder(), 200, Method::Invite, at(0));
         assert!(passes(&mut throttle, Method::Invite));
     }
 

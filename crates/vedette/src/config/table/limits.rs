@@ -303,7 +303,7 @@ limits! {
     requests_burst: u32 => proxy.requests_per_source.burst, default("200000"), floor(1), reloadable();
     /// Refusals (4xx, mostly challenges) by one dispatcher to one address or one IPv6 /64; each success subtracts one. Beyond it requests
     /// without credentials and outside a dialog are answered 480, or not at all. 0: no limit; trusted_peers are exempt.
-    /// Refusals of SUBSCRIBE and PUBLISH count only against these two methods.
+    /// Refused keys stop no registration, and only refused calls stop a call.
     /// Metric: vedette_dispatcher_throttled_total{bound="refusals"}.
     refusals_per_second: u32 => proxy.refusals_per_source.per_second, default("100"), reloadable();
     /// The burst of `refusals_per_second`.
