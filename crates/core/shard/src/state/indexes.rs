@@ -30,7 +30,7 @@ pub(super) struct Indexes {
     /// The live subscriptions.
     watchers: Watchers,
     /// The number of live subscriptions by each of their [`domain_keys`]. A phone has many keys, so this is much smaller than `watchers`.
-    accounts_by_domain: Tally<(u64, u64)>,
+    accounts_by_domain: Tally<DomainKey>,
     /// The ended subscriptions that are kept because their watchers wait for approval.
     waiting: Watchers,
     /// The number of live subscriptions of each watcher that depend on a vouch.
@@ -255,13 +255,19 @@ fn first_route(subscription: &Subscription) -> Option<&str> {
     subscription.dialog.route_set().next().filter(|_| subscription.is_live())
 }
 
-/// Returns the keys under which a subscription counts for the domain of its watcher, and for that of its presentity if that is another
-/// domain. A key has the hashes of the domain and of the watcher.
-fn domain_keys((watcher, presentity): (&str, &str)) -> [Option<(u64, u64)>; 2] {
-    let account = account_hash(watcher);
+/// The high halves of the hashes of a domain and of a watcher. Halves save memory, and a reader compares the domain anyway.
+type DomainKey = (u32, u32);
+
+/// Returns the keys of a subscription for the domain of its watcher, and for that of its presentity if that is another domain.
+fn domain_keys((watcher, presentity): (&str, &str)) -> [Option<DomainKey>; 2] {
+    let account = high_half(account_hash(watcher));
     let own = domain_of(watcher);
     let other = Some(domain_of(presentity)).filter(|domain| *domain != own);
-    [Some(own), other].map(|domain| Some((placement::hash(domain?.as_bytes()), account)))
+    [Some(own), other].map(|domain| Some((high_half(placement::hash(domain?.as_bytes())), account)))
+}
+
+fn high_half(hash: u64) -> u32 {
+    (hash >> u32::BITS) as u32
 }
 
 /// The keys under which the first route of a subscription counts.
@@ -364,6 +370,11 @@ impl Watchers {
     fn of_hash(&self, account: u64) -> impl Iterator<Item = SubscriptionId> {
         let entries = self.0.iter_from((account, SubscriptionId(0)));
         entries.take_while(move |(hash, _)| *hash == account).map(|(_, id)| *id)
+    }
+
+    fn of_high_half(&self, half: u32) -> impl Iterator<Item = SubscriptionId> {
+        let entries = self.0.iter_from((u64::from(half) << u32::BITS, SubscriptionId(0)));
+        entries.take_while(move |(hash, _)| high_half(*hash) == half).map(|(_, id)| *id)
     }
 }
 
@@ -526,9 +537,9 @@ impl Shard {
         &self,
         domain: &str,
     ) -> impl Iterator<Item = (SubscriptionId, &Subscription)> {
-        let hash = placement::hash(domain.as_bytes());
-        let accounts = self.indexes.accounts_by_domain.0.range((hash, 0)..=(hash, u64::MAX));
-        let ids = accounts.flat_map(|((_, account), _)| self.indexes.watchers.of_hash(*account));
+        let hash = high_half(placement::hash(domain.as_bytes()));
+        let accounts = self.indexes.accounts_by_domain.0.range((hash, 0)..=(hash, u32::MAX));
+        let ids = accounts.flat_map(|((_, account), _)| self.indexes.watchers.of_high_half(*account));
         let of_accounts = ids.filter_map(|id| Some((id, self.subscription(id)?.as_ref())));
         of_accounts.filter(move |(_, Subscription { dialog, .. })| {
             domain_of(dialog.watcher()) == domain || domain_of(dialog.presentity()) == domain

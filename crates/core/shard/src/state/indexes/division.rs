@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use placement::{PresentityKey, Slot};
 
-use super::{Indexes, Origin, Tally, account_hash, domain_keys, first_route};
+use super::{DomainKey, Indexes, Origin, Tally, account_hash, domain_keys, first_route};
 use crate::records::presentity::{IndexChange, RecordCounts};
 use crate::state::slots::{SlotState, Slots};
 
@@ -20,7 +20,7 @@ type RouteCounts = BTreeMap<(*const u8, u64), PhoneCount>;
 struct PhoneCount {
     origin: Option<Origin>,
     /// The first of the [`domain_keys`], which depends only on the watcher.
-    own_domain: Option<(u64, u64)>,
+    own_domain: Option<DomainKey>,
     count: usize,
 }
 
