@@ -70,6 +70,8 @@ def cluster(binary: Path, folder: Path) -> Iterator[dict[str, str]]:
     with socket.create_server((HOST, 0)) as silent:
         neighbour = f"{HOST}:{silent.getsockname()[1]}"
         uri = f"sip:{neighbour};transport=tcp"
+        watched_pbx = f'{{domain=pbx.test,server="{uri}",user=lamps,password=trial,always=[park]}}'
+        relayed_pbx = f'{{domain=relayed.test,server="{uri}",upstream=true}}'
         secret = "whsec_" + base64.b64encode(b"only for the check of a dashboard").decode()
         env = {
             "PATH": os.environ["PATH"],
@@ -78,9 +80,9 @@ def cluster(binary: Path, folder: Path) -> Iterator[dict[str, str]]:
             "SIP": f"{HOST}:{free_port()}",
             "HTTP": f"{HOST}:{free_port()}",
             "AUTH": f"accounts:{folder}/users.toml",
-            "VEDETTE_DOMAINS": f"[{DOMAIN},pbx.test]",
+            "VEDETTE_DOMAINS": f"[{DOMAIN},pbx.test,relayed.test]",
             "VEDETTE_MANAGER__GROUPS": "3",
-            "VEDETTE_MANAGER__PBXS": f'[{{domain=pbx.test,server="{uri}",user=lamps,password=trial,always=[park]}}]',
+            "VEDETTE_MANAGER__PBXS": f"[{watched_pbx},{relayed_pbx}]",
             "VEDETTE_MANAGER__CONNECTORS": f'[{{name=hook,kind=webhook,url="http://{neighbour}/",secret={secret}}}]',
             "VEDETTE_MANAGER__CONNECTOR_NETWORKS": f"[{HOST}/32]",
             "VEDETTE_PEERS": f'[{{name=partner,domains=[peer.test],server="{neighbour}"}}]',
