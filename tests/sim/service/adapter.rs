@@ -7,8 +7,8 @@ use std::time::Duration;
 use auth_adapter::breaker::{Breaker, BreakerRules, Permit};
 use auth_adapter::cache::{Answers, Found};
 use auth_adapter::codec;
-use auth_adapter::queue::{CallOutcome, CallPriority, CallQueue, MAX_WAIT, QueueRules, Turn};
-use auth_adapter::request::{AuthorisationRequest, Method};
+use auth_adapter::queue::{CallOutcome, CallPriority, CallQueue, MAX_WAIT, Place, QueueRules, Turn};
+use auth_adapter::request::{AuthorisationRequest, CacheKey, Method};
 use auth_adapter::response::{CheckedResponse, Digests};
 use placement::PresentityKey;
 use presence_agent::auth::{self, Authorisation, AuthorisationPriority, Invalidated};
@@ -33,6 +33,8 @@ pub struct Adapter<T> {
     /// Has the numbers of the questions.
     queue: CallQueue<u64>,
     questions: BTreeMap<u64, (T, AuthorisationRequest)>,
+    /// Equal questions share a call.
+    shared_calls: BTreeMap<CacheKey, SharedCall>,
     last_question: u64,
     in_flight: Vec<Call>,
     answers: Vec<(T, Authorisation)>,
@@ -48,6 +50,11 @@ pub struct BillingServer {
     latency: u64,
     /// When each worker is free.
     workers: Vec<u64>,
+}
+
+struct SharedCall {
+    place: Place,
+    questions: Vec<u64>,
 }
 
 struct Call {
@@ -71,6 +78,7 @@ impl<T> Adapter<T> {
             breaker: new_breaker(),
             queue: new_queue(),
             questions: BTreeMap::new(),
+            shared_calls: BTreeMap::new(),
             last_question: 0,
             in_flight: Vec::new(),
             answers: Vec::new(),
@@ -98,10 +106,10 @@ impl<T> Adapter<T> {
         };
         self.last_question += 1;
         let number = self.last_question;
-        let is_queued = !self.breaker.is_paused(Instant(now))
-            && self.queue.push(number, request.account.domain(), priority, Instant(now)).is_ok();
+        let has_call =
+            self.join_call(number, &request, priority) || self.queue_call(number, &request, priority, now);
         self.questions.insert(number, (sender, request));
-        if !is_queued {
+        if !has_call {
             self.answer_without_billing(number, now);
         }
     }
@@ -136,6 +144,7 @@ impl<T> Adapter<T> {
         self.cache = new_cache(self.stale_seconds);
         self.breaker = new_breaker();
         self.queue = new_queue();
+        self.shared_calls.clear();
         self.in_flight.clear();
         for (sender, _) in std::mem::take(&mut self.questions).into_values() {
             self.failures += 1;
@@ -159,7 +168,7 @@ impl<T> Adapter<T> {
                 Some(permit) => self.begin_call(question, turn, permit, now, &billing),
                 None => {
                     self.queue.finish(turn, CallOutcome::Unmade, Instant(now));
-                    self.answer_without_billing(question, now);
+                    self.fail_call(question, now);
                 }
             }
         }
@@ -173,6 +182,38 @@ impl<T> Adapter<T> {
     /// Returns the senders whose questions have no answer yet.
     pub fn waiting(&self) -> impl Iterator<Item = &T> {
         self.questions.values().map(|(sender, _)| sender)
+    }
+
+    fn join_call(&mut self, question: u64, request: &AuthorisationRequest, priority: CallPriority) -> bool {
+        let Some(call) = self.shared_calls.get_mut(&call_key(request)) else { return false };
+        if priority < call.place.priority {
+            call.place = self.queue.requeue(call.place.clone(), priority);
+        }
+        call.questions.push(question);
+        true
+    }
+
+    fn queue_call(
+        &mut self,
+        question: u64,
+        request: &AuthorisationRequest,
+        priority: CallPriority,
+        now: u64,
+    ) -> bool {
+        if self.breaker.is_paused(Instant(now)) {
+            return false;
+        }
+        let Ok(place) = self.queue.push(question, request.account.domain(), priority, Instant(now)) else {
+            return false;
+        };
+        self.shared_calls.insert(call_key(request), SharedCall { place, questions: vec![question] });
+        true
+    }
+
+    /// Returns all questions of the call that began with this one.
+    fn take_questions(&mut self, first: u64) -> Vec<u64> {
+        let key = call_key(&self.questions[&first].1);
+        self.shared_calls.remove(&key).expect("a call ends once").questions
     }
 
     fn begin_call(
@@ -205,18 +246,27 @@ impl<T> Adapter<T> {
         let Some(response) = call.response else {
             self.breaker.unanswered(permit, Instant(now));
             self.queue.finish(turn, CallOutcome::Unanswered, Instant(now));
-            return self.answer_without_billing(question, now);
+            return self.fail_call(question, now);
         };
         if call.is_outdated {
             return self.begin_call(question, turn, permit, now, billing);
         }
         self.breaker.answered(permit);
         self.queue.finish(turn, CallOutcome::Answered, Instant(now));
-        let (sender, request) = self.questions.remove(&question).expect("a call has its question");
+        let request = &self.questions[&question].1;
         let answer =
-            CheckedResponse::check(response, &request, Digests::Read).expect("billing answers validly");
-        self.cache.put(&request, &answer, turn.began);
-        self.answer(sender, answer.with_lifetime(answer.lifetime()));
+            CheckedResponse::check(response, request, Digests::Read).expect("billing answers validly");
+        self.cache.put(request, &answer, turn.began);
+        for question in self.take_questions(question) {
+            let (sender, _) = self.questions.remove(&question).expect("a question is answered once");
+            self.answer(sender, answer.with_lifetime(answer.lifetime()));
+        }
+    }
+
+    fn fail_call(&mut self, first: u64, now: u64) {
+        for question in self.take_questions(first) {
+            self.answer_without_billing(question, now);
+        }
     }
 
     fn answer_without_billing(&mut self, question: u64, now: u64) {
@@ -256,6 +306,10 @@ impl BillingServer {
         *free_at = now.max(*free_at) + self.latency;
         *free_at
     }
+}
+
+fn call_key(request: &AuthorisationRequest) -> CacheKey {
+    request.key_with_digest().unwrap_or_else(|| request.key())
 }
 
 fn new_cache(stale_seconds: u32) -> Answers {
