@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use placement::PresentityKey;
+use presence::package;
 use presence::position::Position;
 use sip::{Message, Name};
 
@@ -64,7 +65,7 @@ impl Watchers {
         let documents = history.documents(&received.presentity);
         let is_granted = |at: usize| documents.get(at + 1).is_none_or(|next| next.from > floor);
         let matches = |(at, document): &(usize, &Document)| {
-            *at >= view.last_received && is_granted(*at) && document.body == received.body
+            *at >= view.last_received && is_granted(*at) && shows(received, document)
         };
         match documents.iter().enumerate().find(matches) {
             Some((at, _)) => {
@@ -120,6 +121,13 @@ impl Watchers {
             _ => Ok(()),
         }
     }
+}
+
+/// Returns whether a NOTIFY has this document. A list has its short form once the flow seems to carry no fragments.
+fn shows(received: &ReceivedNotify, document: &Document) -> bool {
+    let short_form = || package::find(package::PRESENCE)?.without_details(&document.body);
+    document.body == received.body
+        || received.is_list && short_form().is_some_and(|short| short == received.body)
 }
 
 /// Returns whether the composed document contains the note of a publication.
