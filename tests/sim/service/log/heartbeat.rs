@@ -106,6 +106,12 @@ impl Log {
         if candidates.is_empty() {
             return;
         }
+        // The product names a successor, so the former leader is elected only if no other node can be.
+        if let Some(former) = self.handed_over.take()
+            && candidates.len() > 1
+        {
+            candidates.retain(|(node, _)| *node != former);
+        }
         let (leader, mut supporters) = candidates.swap_remove(self.rng.index(candidates.len()));
         while supporters.len() + 1 > self.majority() {
             supporters.swap_remove(self.rng.index(supporters.len()));

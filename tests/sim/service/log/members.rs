@@ -63,6 +63,7 @@ impl Log {
     pub fn transfer_leadership(&mut self, leader: usize) {
         self.step_down(leader, self.disks[leader].term + 1);
         self.election_delay = 0;
+        self.handed_over = Some(leader);
     }
 
     /// Changes a node's role if a reachable majority of the new voters has all committed entries.

@@ -80,6 +80,8 @@ pub struct Log {
     quorum_at: u64,
     /// How long the next election takes beyond [`NO_LEADER_BEFORE`].
     election_delay: u64,
+    /// The leader that has handed over, until the next election.
+    handed_over: Option<usize>,
 }
 
 /// A message between nodes about the log.
@@ -196,6 +198,7 @@ impl Log {
             committed: Vec::new(),
             quorum_at: 0,
             election_delay: 0,
+            handed_over: None,
         }
     }
 
