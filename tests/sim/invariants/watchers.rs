@@ -123,11 +123,13 @@ impl Watchers {
     }
 }
 
-/// Returns whether a NOTIFY has this document. A list has its short form once the flow seems to carry no fragments.
+/// Returns whether a NOTIFY has this document. Only lost NOTIFYs make a flow seem too small for the details of a list.
 fn shows(received: &ReceivedNotify, document: &Document) -> bool {
     let short_form = || package::find(package::PRESENCE)?.without_details(&document.body);
     document.body == received.body
-        || received.is_list && short_form().is_some_and(|short| short == received.body)
+        || received.is_list
+            && received.follows_loss
+            && short_form().is_some_and(|short| short == received.body)
 }
 
 /// Returns whether the composed document contains the note of a publication.

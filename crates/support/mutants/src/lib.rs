@@ -79,7 +79,7 @@ pub enum Mutant {
     VouchEndsUnreported,
     /// A source from a PBX stays after its subscription has ended.
     PbxSourceStays,
-    /// An agent that begins with a snapshot does not authorise its subscriptions again.
+    /// An agent does not authorise the subscriptions again that are older than itself.
     EarlierReportsIgnored,
     /// While billing fails, a subscription is refreshed however old its grant is.
     GrantNeverEnds,

@@ -16,6 +16,7 @@ use crate::auth::Invalidated;
 use crate::context::AgentOutput;
 use crate::environment::Environment;
 use crate::exchange::{FeedUpdate, ToRouter};
+use crate::mutants::{Mutant, broken};
 use crate::shard::{Bound, FoundingSwitch, Level, Shard};
 use crate::values::Now;
 
@@ -116,8 +117,12 @@ impl Agent {
 
     /// Takes the subscriptions of this node once its Boot is in the log. Without the catalogue it would reject the watchers of some tenants.
     pub(super) fn begin_to_notify(&mut self, now: Now) {
+        let had_booted = self.status.booted;
         self.status.booted = self.shard.has_booted(self.env.config.node, self.env.config.incarnation)
-            && (self.status.has_catalogue || self.status.booted);
+            && (self.status.has_catalogue || had_booted);
+        if self.status.booted && !had_booted {
+            self.make_up_for_missed_reports(now);
+        }
         if self.status.booted {
             debug_assert!(self.shard.level() >= Level::LOWEST, "the Boot of this start has raised the level");
             self.notifier.scan(&mut context!(self, now));
@@ -126,6 +131,15 @@ impl Agent {
             if self.env.has_pbx {
                 self.recheck_demo_accounts(now);
             }
+        }
+    }
+
+    /// Authorises the subscriptions again that are older than this agent, whether a snapshot, a split or the log has brought them.
+    /// Billing reports a change once, so a watcher that it has blocked before would otherwise stay subscribed.
+    fn make_up_for_missed_reports(&mut self, now: Now) {
+        let has_subscriptions = self.shard.subscriptions_by_account(0).next().is_some();
+        if has_subscriptions && !broken(Mutant::EarlierReportsIgnored) {
+            self.notifier.rechecks.report(&Invalidated::All, now.monotonic);
         }
     }
 

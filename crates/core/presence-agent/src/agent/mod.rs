@@ -35,7 +35,6 @@ use sip::Message;
 use sip::control::{FlowReport, FlowSign};
 
 pub use self::splits::Inheritance;
-use crate::auth::Invalidated;
 use crate::billing::Billing;
 use crate::config::AgentConfig;
 use crate::context::{AgentOutput, Keys, Outbox, ReplicaStatus};
@@ -367,11 +366,6 @@ impl Agent {
         self.status.applied = index;
         self.outbox.pending.note_snapshot();
         self.status.restored_at = Some(now.monotonic);
-        // An agent that begins with a state has missed the reports of billing about its subscriptions, as after a split or a move.
-        // Billing reports a change once, so a blocked watcher would otherwise stay subscribed.
-        if !self.status.booted && !broken(Mutant::EarlierReportsIgnored) {
-            self.notifier.rechecks.report(&Invalidated::All, now.monotonic);
-        }
         let is_scanned = !(self.status.booted && broken(Mutant::SnapshotUnscanned));
         // The next steps may send NOTIFYs, and the snapshot may have raised their epochs.
         if self.status.booted && is_scanned {

@@ -39,6 +39,8 @@ pub struct ReceivedNotify {
     pub terminated: bool,
     pub body: Bytes,
     pub is_list: bool,
+    /// The phone has missed a NOTIFY before this one, or has received one twice.
+    pub follows_loss: bool,
 }
 
 impl Dialog {
@@ -115,7 +117,8 @@ impl Dialog {
         let presentity = presentity.to_owned();
         let id = id.to_owned();
         let cseq = cseq.number;
-        (200, Some(ReceivedNotify { call_id, id, presentity, cseq, terminated, body, is_list }))
+        let follows_loss = cseq != last.0 + 1;
+        (200, Some(ReceivedNotify { call_id, id, presentity, cseq, terminated, body, is_list, follows_loss }))
     }
 
     fn update_target(&mut self, message: &Message) {

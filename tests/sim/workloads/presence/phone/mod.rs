@@ -39,6 +39,8 @@ pub struct Phone {
     pub seen: Coverage,
     user: String,
     moves: u16,
+    /// See [`ReceivedNotify::follows_loss`].
+    has_seen_loss: bool,
     branches: u64,
     nonce: Option<String>,
     transaction: Option<Transaction>,
@@ -100,6 +102,7 @@ impl Phone {
             seen: Coverage::default(),
             user,
             moves: 0,
+            has_seen_loss: false,
             branches: 0,
             nonce: None,
             transaction: None,
@@ -271,6 +274,9 @@ impl Phone {
             self.seen.count(Seen::ListNotified);
         }
         self.outgoing.push(ResponseWriter::new(notify, status).finish());
+        self.has_seen_loss |= received.as_ref().is_none_or(|received| received.follows_loss);
+        let received =
+            received.map(|received| ReceivedNotify { follows_loss: self.has_seen_loss, ..received });
         self.reports.extend(received.map(Report::Notified));
     }
 }
