@@ -46,6 +46,8 @@ pub struct Office {
     pub status: u16,
     pub response: Option<Message>,
     pub commands: usize,
+    /// The entries for [`Self::restart_from_log`].
+    log: Vec<LogEntry>,
     time: u64,
     requests: u32,
 }
@@ -130,6 +132,7 @@ impl Office {
             status: 0,
             response: None,
             commands: 0,
+            log: Vec::new(),
             time: 0,
             requests: 0,
         };
@@ -208,6 +211,16 @@ impl Office {
         self.agent =
             Agent::new(AgentConfig { incarnation: config.incarnation + 1, ..config }, clocks(self.time));
         self.agent.restore(chunks, index, clocks(self.time));
+        self.connect(DISPATCHER, 1);
+    }
+
+    /// Replaces the agent by its next start, which has no snapshot and applies the whole log.
+    pub fn restart_from_log(&mut self, config: AgentConfig) {
+        self.agent =
+            Agent::new(AgentConfig { incarnation: config.incarnation + 1, ..config }, clocks(self.time));
+        for entry in std::mem::take(&mut self.log) {
+            self.agent.handle_entry(entry, clocks(self.time));
+        }
         self.connect(DISPATCHER, 1);
     }
 
@@ -342,12 +355,14 @@ impl Office {
                 }
                 AgentOutput::Propose { ticket, command } => {
                     self.commands += 1;
-                    let entry = LogEntry {
+                    let entry = |ticket| LogEntry {
                         term: self.term.unwrap_or(1),
-                        commands: vec![(Some(ticket), command)],
+                        commands: vec![(ticket, command.clone())],
                         ..LogEntry::new(self.agent.applied() + 1, self.time)
                     };
-                    self.agent.handle_entry(entry, clocks(self.time));
+                    let (own, replicated) = (entry(Some(ticket)), entry(None));
+                    self.log.push(replicated);
+                    self.agent.handle_entry(own, clocks(self.time));
                 }
                 AgentOutput::Authorise { .. } if self.is_billing_slow => self.questions.push_back(output),
                 AgentOutput::Authorise { ticket, question, .. } => {

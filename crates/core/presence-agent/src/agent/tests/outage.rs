@@ -108,6 +108,19 @@ fn an_account_that_billing_has_named_is_refused_at_once_and_after_a_restart() {
 }
 
 #[test]
+fn a_block_that_was_reported_before_a_start_ends_the_subscription_with_or_without_a_snapshot() {
+    for restart in [Office::restart, Office::restart_from_log] {
+        let (mut office, call) = subscribed(answers);
+        office.billing = |_, answer| answer.decision = BillingDecision::Deny;
+
+        restart(&mut office, config(false));
+        office.wait(3_000);
+
+        assert!(office.shown(&call).contains("reason=rejected"), "{}", office.shown(&call));
+    }
+}
+
+#[test]
 fn a_named_account_keeps_its_lamps_only_until_billing_denies_them_or_they_expire() {
     for (does_billing_return, reason) in [(true, "reason=rejected"), (false, "reason=timeout")] {
         let (mut office, call) = subscribed(|subject, answer| {
