@@ -640,7 +640,11 @@ impl State {
             (true, false) if !self.breaker.is_paused(now) => info!("Billing answers again"),
             _ if is_slow && !self.is_slow && now >= self.next_warning => {
                 self.next_warning = now + WARNING_INTERVAL;
-                warn!(wait_ms = recent.wait_ms, "Billing is slow: requests wait for their turn, or get 503");
+                warn!(
+                    wait_ms = recent.wait_ms,
+                    refused = recent.refused,
+                    "Billing is slow: requests wait for their turn, and get 503 after 20 s or beyond `auth.queue`"
+                );
             }
             _ => {}
         }
