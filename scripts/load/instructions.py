@@ -4,7 +4,8 @@
     scripts/load/instructions.py --load target/release/vedette-load BINARY [OTHER_BINARY...]
 
 The count shows differences that are too small for the CPU time. It includes the server's idle work. Use a quiet machine: on a busy one
-more requests share a log entry, and a key seems up to 8 % cheaper. Each binary runs for about three minutes under valgrind's callgrind.
+more requests share a log entry, and a key seems up to 8 % cheaper. On an overloaded one a key can seem twice as dear. Each binary runs
+for about three minutes under valgrind's callgrind.
 
 An allocation is a call of mimalloc that allocates or resizes a block. The calls are found by name, so the binary needs its symbols.
 
