@@ -98,7 +98,8 @@ class Cluster:
                 raise Failure(f"{method} {path} at {process}: {error}") from error
             finally:
                 connection.close()
-            expect(response.status < 300, f"{method} {path} at {process}: {response.status} {content[:400]!r}")
+            text = content[:400].decode(errors="replace").strip()
+            expect(response.status < 300, f"{method} {path} at {process}: {response.status} {text}")
             return content
 
         return await asyncio.to_thread(exchange)
