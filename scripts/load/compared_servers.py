@@ -77,7 +77,13 @@ class Lab:
         if not self.accounts:
             return
         command = self.generator(server, "subscribe -s 1 -p 1", PROBE, password="wrong")
-        result = subprocess.run(command, capture_output=True, text=True, check=False)
+        deadline = time.monotonic() + START_SECONDS
+        while True:
+            result = subprocess.run(command, capture_output=True, text=True, check=False)
+            # A cluster is ready while its auth-adapter still reads the accounts.
+            if "answered 503" not in result.stderr or time.monotonic() > deadline:
+                break
+            time.sleep(1)
         if not re.search(r"(refused_subscribe_|\b)40[13]\b", result.stderr) or result.returncode == 0:
             raise Failure(f"{name} did not refuse a wrong password: {result.stderr.strip()}")
 
