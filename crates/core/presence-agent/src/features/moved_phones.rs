@@ -32,6 +32,9 @@ use crate::shard::{Shard, SubscriptionId, dispatcher_route, route_flow};
 pub(crate) struct MovedPhones {
     /// The latest move of each phone, by user.
     moves: BTreeMap<PresentityKey, Vec<Move>>,
+    /// The users whose moves are new, or have not been checked in this round.
+    unchecked: BTreeSet<PresentityKey>,
+    next_round: Instant,
     /// The moves of REGISTERs that a request of the phone may still follow.
     recent: Cache<PresentityKey, Vec<v1::MovePhone>>,
     recent_aged_at: Instant,
@@ -54,7 +57,8 @@ const MAX_MOVES: usize = 32;
 /// The users of one flow that move with one sign. A proxy with more sends further signs.
 const MOVED_PER_SIGN: usize = 10_000;
 const USERS_PER_TICK: usize = 1_024;
-const PROPOSE_AGAIN: Duration = Duration::from_secs(1);
+/// How often a move is checked and proposed, until no subscription is left on its old route.
+const ROUND: Duration = Duration::from_secs(1);
 /// A recent move is remembered for one or two such periods. A request is stored within Timer F, or not at all.
 const RECENT_PERIOD: Duration = Duration::from_secs(32);
 /// The users with former bindings, and those with recent moves. Above: the lamps of the others follow their phones with their refreshes.
@@ -66,6 +70,8 @@ impl Default for MovedPhones {
     fn default() -> MovedPhones {
         MovedPhones {
             moves: BTreeMap::new(),
+            unchecked: BTreeSet::new(),
+            next_round: Instant(0),
             recent: Cache::new(MAX_FORMER),
             recent_aged_at: Instant(0),
             former: Cache::new(MAX_FORMER),
@@ -129,7 +135,9 @@ impl MovedPhones {
 
     /// Adds a move that the leader is to propose. A move that continues an earlier one replaces it.
     pub fn add(&mut self, v1::MovePhone { user, old_routes, route, .. }: v1::MovePhone) {
-        let moves = self.moves.entry(PresentityKey::restored(&user)).or_default();
+        let user = PresentityKey::restored(&user);
+        self.unchecked.insert(user.clone());
+        let moves = self.moves.entry(user).or_default();
         let old_flows: Vec<_> = old_routes.iter().map(|old| route_flow(old)).collect();
         let earlier = moves.extract_if(.., |earlier| old_flows.contains(&route_flow(&earlier.route)));
         let mut all: Vec<_> = earlier.flat_map(|earlier| earlier.old_routes).collect();
@@ -172,17 +180,29 @@ impl MovedPhones {
             self.former.age();
             self.former_aged_at = now;
         }
-        let first: Vec<_> = std::iter::from_fn(|| self.moves.pop_first()).take(USERS_PER_TICK).collect();
-        for (user, mut moves) in first {
+        // Without a lease this replica may be behind the log, and would find every move undone. After the loss of a dispatcher these are
+        // the moves of all its phones, and checking them would take the time that the replica needs to catch up.
+        if cx.now.has_lease() {
+            self.check_moves(cx, leads);
+        }
+    }
+
+    /// Drops the moves that are done. The leader proposes the others.
+    fn check_moves(&mut self, cx: &mut Context<'_>, leads: bool) {
+        let now = cx.now.monotonic;
+        if self.next_round <= now {
+            self.next_round = now + ROUND;
+            self.unchecked.extend(self.moves.keys().cloned());
+        }
+        for user in std::iter::from_fn(|| self.unchecked.pop_first()).take(USERS_PER_TICK) {
+            let Some(moves) = self.moves.get_mut(&user) else { continue };
             moves.retain(|moved| cx.shard.would_move(&moved.command(&user)));
-            for moved in &mut moves {
-                if leads && cx.now.has_lease() && moved.propose_at <= now {
-                    moved.propose_at = now + PROPOSE_AGAIN;
-                    cx.outbox.propose(Waiting::Nothing, Kind::MovePhone(moved.command(&user)));
-                }
+            for moved in moves.iter_mut().filter(|moved| leads && moved.propose_at <= now) {
+                moved.propose_at = now + ROUND;
+                cx.outbox.propose(Waiting::Nothing, Kind::MovePhone(moved.command(&user)));
             }
-            if !moves.is_empty() {
-                self.moves.insert(user, moves);
+            if moves.is_empty() {
+                self.moves.remove(&user);
             }
         }
     }
@@ -212,6 +232,8 @@ mod tests {
     use crate::agent::testing::{Manager, config, now};
     use crate::exchange::{FromRouter, ToRouter};
     use crate::values::Now;
+
+    const ADDRESS: &str = "192.0.2.7:5060";
 
     #[test]
     fn a_subscription_in_another_group_follows_its_phone_after_a_second_of_silence() {
@@ -257,13 +279,39 @@ mod tests {
         }
     }
 
+    #[test]
+    fn a_move_is_checked_once_in_a_round_and_only_with_a_lease() {
+        let mut manager = Manager::start(config(false), None);
+        assert_eq!(manager.request("SUBSCRIBE sip:bob@lab.test", &over(1), ""), 200);
+        let mut phones = MovedPhones::default();
+        let user = "bob@lab.test".into();
+        phones.add(v1::MovePhone { user, old_routes: vec![route(1)], route: route(2), ..Default::default() });
+
+        // The replica follows at its first tick. From then on it leads, so a proposal shows a check.
+        let proposes = [(0, true), (900, true), (1_000, false), (1_100, true)].map(|(time, has_lease)| {
+            manager.with_context(|cx| {
+                cx.now.monotonic = Instant(time);
+                cx.now.lease = Instant(if has_lease { u64::MAX } else { 0 });
+                phones.tick(cx, time > 0);
+                cx.outbox.poll_output().is_some()
+            })
+        });
+
+        assert_eq!(proposes, [false, false, false, true]);
+    }
+
     fn over(connection: u64) -> String {
-        let address: SocketAddr = "192.0.2.7:5060".parse().unwrap();
+        let route = route(connection);
+        format!(
+            "P-Asserted-Identity: <sip:bob@lab.test>\r\nRecord-Route: {route}\r\nRecord-Route: <sip:{ADDRESS};lr>\r\n"
+        )
+    }
+
+    fn route(connection: u64) -> String {
+        let address = ADDRESS.parse().unwrap();
         let flow = FlowToken { transport: Transport::Tcp, listener: address, remote: address, connection };
         let token = flow.seal(&config(false).secret.derive("flow"));
-        format!(
-            "P-Asserted-Identity: <sip:bob@lab.test>\r\nRecord-Route: <sip:{token}@10.0.0.1:7000;transport=tcp;lr>\r\nRecord-Route: <sip:{address};lr>\r\n"
-        )
+        format!("<sip:{token}@10.0.0.1:7000;transport=tcp;lr>")
     }
 
     fn connections_at(manager: &mut Manager, time: u64) -> Vec<u64> {
