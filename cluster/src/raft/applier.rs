@@ -17,7 +17,7 @@ use bytes::Bytes;
 use openraft::storage::{RaftStateMachine, Snapshot as RaftSnapshot};
 use openraft::{EntryPayload, OptionalSend, RaftLogReader, RaftSnapshotBuilder, StorageIOError};
 use parking_lot::Mutex;
-use placement::{GroupId, Split, Topology};
+use placement::{GroupId, NodeId, Split, Topology};
 use proto::v1::SnapshotHeader;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
@@ -36,6 +36,7 @@ use crate::events::{self, CommittedEntry, FirstState, GroupEvent, InheritedState
 use crate::machine;
 use crate::planted::Planted;
 use crate::propose::Proposals;
+use crate::random::SeededRandom;
 use crate::snapshots::format::{Snapshot, SnapshotError};
 use crate::snapshots::{SnapshotData, Snapshots};
 
@@ -143,6 +144,13 @@ impl Tail {
     fn is_worth(self, snapshot_bytes: u64) -> bool {
         COMMAND_COST * (self.bytes + ENTRY_COST * self.entries) >= snapshot_bytes
     }
+}
+
+/// Returns 70 to 100 % of the size of the snapshot at `index`, another part at each node. Writing a large snapshot takes seconds of CPU
+/// time and slows the disk. All replicas have the same log, so they would write at the same time, and no fast majority would be left.
+fn staggered(snapshot_bytes: u64, node: NodeId, index: u64) -> u64 {
+    let per_mille = 700 + SeededRandom::new(node.0.wrapping_add(index)).below(301);
+    snapshot_bytes / 1_000 * per_mille
 }
 
 impl Progress {
@@ -333,7 +341,9 @@ impl Applier {
         self.snapshots.failure().is_some()
             || is_long
                 && !self.snapshots.lacks_first()
-                && tail.is_worth(self.snapshots.current().map_or(0, |snapshot| snapshot.bytes))
+                && self.snapshots.current().is_none_or(|last| {
+                    tail.is_worth(staggered(last.bytes, self.proposals.node, last.index()))
+                })
     }
 
     async fn send(&self, event: GroupEvent) -> Result<(), StorageError> {
@@ -558,5 +568,17 @@ mod tests {
         assert!(tail.is_worth(0) && tail.is_worth(20 << 20));
         assert!(!tail.is_worth(400 << 20));
         assert!(Tail { bytes: 100 << 20, ..tail }.is_worth(400 << 20));
+    }
+
+    #[test]
+    fn the_replicas_of_a_large_state_rarely_write_their_snapshots_together() {
+        let size = 400_000_000;
+        let pairs: Vec<_> =
+            (0..1_000).map(|index| [1, 2].map(|node| staggered(size, NodeId(node), index))).collect();
+
+        let together = pairs.iter().filter(|[one, other]| one.abs_diff(*other) < size / 100).count();
+
+        assert!(together < 100, "{together}");
+        assert!(pairs.iter().flatten().all(|bytes| (size / 10 * 7..=size).contains(bytes)));
     }
 }
