@@ -360,7 +360,8 @@ impl Office {
                         commands: vec![(ticket, command.clone())],
                         ..LogEntry::new(self.agent.applied() + 1, self.time)
                     };
-                    let (own, replicated) = (entry(Some(ticket)), entry(None));
+                    let own = entry(Some(ticket));
+                    let replicated = entry(None);
                     self.log.push(replicated);
                     self.agent.handle_entry(own, clocks(self.time));
                 }
