@@ -118,9 +118,10 @@ impl Maintenance {
         self.expire_from
     }
 
-    /// Proposes to record which NOTIFYs this node has delivered, if that is due.
+    /// Proposes to record which NOTIFYs this node has delivered, if that is due. Only a node with a lease does so, because the record also
+    /// tells the leader that this node is ready for more subscriptions.
     pub fn propose_delivered(&mut self, cx: &mut Context<'_>, notifier: &mut Notifier) {
-        if cx.now.monotonic < self.next_delivered || self.delivering {
+        if cx.now.monotonic < self.next_delivered || self.delivering || !cx.now.has_lease() {
             return;
         }
         self.next_delivered = cx.now.monotonic + DELIVERED_EVERY;

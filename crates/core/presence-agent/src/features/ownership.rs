@@ -4,12 +4,16 @@
 //! among the live managers that are not drained. A manager that cannot reach the watcher's dispatcher is skipped if
 //! another one can. The leader checks all subscriptions after a manager or dispatcher was added or lost, and
 //! periodically, and moves those that belong to another manager. Watchers only see a gap in the CSeqs.
+//!
+//! A manager that gets subscriptions faster than it can take them falls behind the log and loses its lease, and all its lamps wait. So
+//! the receiver sets the pace: its next `Delivered` command confirms the moves before it, and only a few moves may be unconfirmed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use placement::{NodeId, rendezvous};
+use presence::position::Position;
 use proto::v1;
 use proto::v1::command::Kind;
 use sip::Instant;
@@ -38,6 +42,16 @@ pub(crate) struct Ownership {
     passes: u32,
     /// MoveSubscriptions commands that are pending.
     moving: usize,
+    unconfirmed: Vec<SentMove>,
+}
+
+/// A MoveSubscriptions command.
+#[derive(Debug)]
+struct SentMove {
+    to: NodeId,
+    /// The end of the applied log when it was proposed.
+    after: Position,
+    at: Instant,
 }
 
 /// A manager and the dispatchers that it reaches.
@@ -53,9 +67,12 @@ const MANAGERS_SETTLE: Duration = Duration::from_millis(700);
 const DISPATCHERS_SETTLE: Duration = Duration::from_millis(300);
 /// Subscriptions checked in one step (every 100 ms): a million take 20 s.
 const CHECKED_PER_STEP: usize = 5_000;
-/// Subscriptions moved to one manager in one step, which takes a quarter of its core. With more, a busy manager falls behind the log and
-/// loses its lease, and the lamps that it has just got wait.
-const MOVED_PER_STEP: usize = 500;
+/// Subscriptions moved to one manager in one step, which takes a quarter of its core. Few in unit tests, so that they have several steps.
+const MOVED_PER_STEP: usize = if cfg!(test) { 2 } else { 500 };
+/// The moves to one manager that may be unconfirmed. These are the steps between two `Delivered` commands of a manager that keeps up.
+const MAX_UNCONFIRMED: usize = 10;
+/// A move counts as confirmed after this time. A manager of 0.5.0 confirms only when it has sent a NOTIFY, and a drain must still end.
+const CONFIRMED_AFTER: Duration = Duration::from_secs(10);
 /// Passes that skip subscriptions with a pending NOTIFY. After them such subscriptions are moved too.
 const MAX_SKIPPING_PASSES: u32 = 3;
 /// Pause before skipped subscriptions are checked again.
@@ -93,6 +110,7 @@ impl Ownership {
         self.next = None;
         self.after = None;
         self.moving = 0;
+        self.unconfirmed.clear();
         self.present.clear();
     }
 
@@ -154,11 +172,12 @@ impl Ownership {
             self.after = None;
             self.passes = 0;
         }
-        if self.moving > 0 || self.next.is_none_or(|at| cx.now.monotonic < at) {
+        if self.moving > 0 || self.next.is_none_or(|at| cx.now.monotonic < at) || self.awaits_receiver(cx) {
             return;
         }
         for (to, ids) in self.misplaced(cx) {
             self.moving += 1;
+            self.unconfirmed.push(SentMove { to, after: cx.shard.position(), at: cx.now.monotonic });
             let ids = ids.into_iter().map(|id| id.0).collect();
             let moves = v1::MoveSubscriptions { term, to: to.0, ids };
             cx.outbox.propose(Waiting::MoveSubscriptions, Kind::MoveSubscriptions(moves));
@@ -168,6 +187,16 @@ impl Ownership {
             self.passes = if again { self.passes + 1 } else { 0 };
             self.next = Some(cx.now.monotonic + if again { NEXT_PASS } else { IDLE_PAUSE });
         }
+    }
+
+    /// Drops the moves that are confirmed. Returns whether a manager has too many others.
+    fn awaits_receiver(&mut self, cx: &Context<'_>) -> bool {
+        self.unconfirmed.retain(|sent| {
+            let is_behind = cx.shard.node(sent.to).is_some_and(|node| node.delivered_upto <= sent.after);
+            is_behind && cx.now.monotonic - sent.at < CONFIRMED_AFTER
+        });
+        let unconfirmed_by = |node| self.unconfirmed.iter().filter(|sent| sent.to == node).count();
+        self.present.values().any(|manager| unconfirmed_by(manager.node) >= MAX_UNCONFIRMED)
     }
 
     /// Returns the next subscriptions to move, by their new manager. `after` is `None` at the end of a pass.
@@ -231,18 +260,52 @@ mod tests {
     use crate::agent::testing::{self, config, now};
     use crate::values::Now;
 
+    const OTHER: NodeId = NodeId(77);
+
     #[test]
     fn a_drained_manager_hands_over_a_subscription_whose_last_notify_is_unanswered() {
-        let (mut manager, drained, other) =
-            (testing::Manager::start(config(true), None), config(true).node, NodeId(77));
-        manager.apply(Kind::Boot(v1::Boot { node: other.0, incarnation: 1, ..v1::Boot::default() }));
+        let mut manager = leader_of_two();
         assert_eq!(manager.request("SUBSCRIBE sip:bob@lab.test", "Call-ID: c\r\nExpires: 60\r\n", ""), 200);
         let end = format!("Call-ID: c\r\nTo: {}\r\nExpires: 0\r\n", manager.header("To"));
         assert_eq!(manager.request("SUBSCRIBE sip:bob@lab.test", &end, ""), 200);
-        let silences =
-            [Silence { node: other, lease: placement::MemberLease::Renewed, incarnation: 1, rank: other }];
 
-        for millis in (0..20_000).step_by(100) {
+        drain(&mut manager, 0..20_000);
+
+        assert_eq!(manager.with_context(|cx| cx.shard.owners().collect::<Vec<_>>()), [OTHER]);
+    }
+
+    #[test]
+    fn further_subscriptions_move_when_their_receiver_has_confirmed_the_last_ones_or_after_a_wait() {
+        let mut manager = leader_of_two();
+        let window = MAX_UNCONFIRMED * MOVED_PER_STEP;
+        for _ in 0..4 * window {
+            assert_eq!(manager.request("SUBSCRIBE sip:bob@lab.test", "Expires: 600\r\n", ""), 200);
+        }
+        confirm(&mut manager, config(true).node);
+
+        assert_eq!(drain(&mut manager, 0..5_000), window);
+        confirm(&mut manager, OTHER);
+        assert_eq!(drain(&mut manager, 5_000..14_000), 2 * window);
+        assert_eq!(drain(&mut manager, 14_000..17_000), 3 * window);
+    }
+
+    fn leader_of_two() -> testing::Manager {
+        let mut manager = testing::Manager::start(config(true), None);
+        manager.apply(Kind::Boot(v1::Boot { node: OTHER.0, incarnation: 1, ..v1::Boot::default() }));
+        manager
+    }
+
+    fn confirm(manager: &mut testing::Manager, node: NodeId) {
+        let upto = manager.with_context(|cx| cx.shard.position().0);
+        manager.apply(Kind::Delivered(v1::Delivered { node: node.0, upto, ..v1::Delivered::default() }));
+    }
+
+    /// Lets some milliseconds pass while the leader is drained. Returns how many subscriptions the other manager then owns.
+    fn drain(manager: &mut testing::Manager, times: std::ops::Range<u64>) -> usize {
+        let drained = config(true).node;
+        let silences =
+            [Silence { node: OTHER, lease: placement::MemberLease::Renewed, incarnation: 1, rank: OTHER }];
+        for millis in times.step_by(100) {
             let now =
                 Now { monotonic: Instant(millis), log: Timestamp(millis), lease: Instant(u64::MAX), ..now() };
             manager.agent.handle_timeout(
@@ -251,7 +314,8 @@ mod tests {
             );
             manager.perform();
         }
-
-        assert_eq!(manager.with_context(|cx| cx.shard.owners().collect::<Vec<_>>()), [other]);
+        manager.with_context(|cx| {
+            cx.shard.subscriptions_after(None).filter(|(_, stored)| stored.owner == OTHER).count()
+        })
     }
 }
