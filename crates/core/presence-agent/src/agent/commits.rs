@@ -78,7 +78,7 @@ impl Agent {
         }
         self.ticks.end_rest();
         self.status.applied = entry.index;
-        self.notifier.note_entry(entry.index, entry.stamp);
+        self.notifier.note_entry(entry.index, entry.stamp, now);
         if let Some(checksum) = self.shard.checksum(self.env.config.node, entry.index) {
             self.outbox.propose(Waiting::Nothing, Kind::Checksum(checksum));
         }

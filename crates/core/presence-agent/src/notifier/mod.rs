@@ -33,6 +33,7 @@ use std::time::Duration;
 use crate::mutants::{Mutant, broken};
 use crate::requests::subscribe::Condition;
 use crate::subscription_log::log_subscription;
+use crate::values::Now;
 use crate::values::disposition::Disposition;
 use crate::values::next_hop::NextHop;
 use crate::values::proxy_ways::proxy_route;
@@ -193,8 +194,9 @@ impl Notifier {
     }
 
     /// Records the time of an applied entry.
-    pub fn note_entry(&mut self, index: u64, stamp: Timestamp) {
+    pub fn note_entry(&mut self, index: u64, stamp: Timestamp, now: Now) {
         self.entry_times.add(index, stamp);
+        self.rechecks.note_entry(Duration::from_millis(now.log.0.saturating_sub(stamp.0)), now.monotonic);
     }
 
     /// Sends the NOTIFYs to a dispatcher with a new connection again: those on the old connection may be lost.

@@ -10,7 +10,7 @@ use proto::v1;
 use proto::v1::command::Kind;
 
 use super::Notifier;
-use super::recheck_queue::{DueRecheck, RecheckQueue};
+use super::recheck_queue::DueRecheck;
 use crate::auth::{Authorisation, AuthorisationRequest, Invalidated};
 use crate::context::pending::{AuthorisationPurpose, RecheckLane, RecheckTurn, Waiting};
 use crate::context::{AgentOutput, Context, MetricEvent};
@@ -120,9 +120,11 @@ impl Notifier {
         // Before the Boot is in the log, this node does not know what it owns. Without the catalogue it would take each watcher for an
         // unknown account, and reject it.
         let has_room = |lane: &RecheckLane| {
-            cx.status.booted && cx.outbox.pending.rechecks(*lane) < RecheckQueue::MAX_OPEN
+            cx.status.booted
+                && cx.outbox.pending.rechecks(*lane) < self.rechecks.max_open(*lane, cx.now.monotonic)
         };
-        let mut lanes = [RecheckLane::Named, RecheckLane::Walk].into_iter().filter(has_room);
+        let lanes = [RecheckLane::Named, RecheckLane::Walk].map(|lane| Some(lane).filter(has_room));
+        let mut lanes = lanes.into_iter().flatten();
         let Some(due) = lanes.find_map(|lane| self.rechecks.take_due(lane, next_account, cx.now.monotonic))
         else {
             self.recheck_steps = 0;
@@ -308,6 +310,7 @@ mod tests {
     use crate::api::{ApiRequest, ApiTicket, ChangeCatalogue, Write};
     use crate::auth::BillingDecision;
     use crate::driver::Input;
+    use crate::notifier::RecheckQueue;
     use crate::subscriber::testing::Office;
 
     #[test]

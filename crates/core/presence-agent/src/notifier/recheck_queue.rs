@@ -2,8 +2,8 @@
 //!
 //! Billing is asked once for each account, and then for each key that no marked answer covers. So a block shows after one question for
 //! each account. The named accounts and the walk over all accounts each keep a limited number of questions open, so billing sets the
-//! pace; only the walk after a short gap is spread over ten minutes. A report stays in effect for a minute, so that subscriptions taken
-//! over meanwhile and answers requested before it are checked again.
+//! pace; only the walk after a short gap is spread over ten minutes. The walk yields to the lamps while the log is late. A report stays in
+//! effect for a minute, so that subscriptions taken over meanwhile and answers requested before it are checked again.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
@@ -45,6 +45,8 @@ pub(crate) struct RecheckQueue {
     may_repeat_walk: bool,
     /// After the first round of the fast walk, accounts and keys take turns.
     is_turn_of_keys: bool,
+    /// Until then the walk keeps only one question open.
+    yields_until: Instant,
 }
 
 /// The next piece of work.
@@ -123,6 +125,21 @@ impl RecheckQueue {
     /// How long a report has effect: longer than a takeover, a commit or a request to billing takes.
     const LATELY: Duration = timeouts::above(Duration::from_secs(60), timeouts::WRITE_DEADLINE);
     const PAUSE: Duration = Duration::from_secs(2);
+    /// An entry that is applied this long after it was written shows that the managers lack CPU time. An entry usually takes milliseconds.
+    const LATE_ENTRY: Duration = Duration::from_millis(100);
+    const YIELD: Duration = Duration::from_secs(1);
+
+    /// Takes the age of a log entry when it is applied.
+    pub fn note_entry(&mut self, age: Duration, now: Instant) {
+        if age >= Self::LATE_ENTRY {
+            self.yields_until = now + Self::YIELD;
+        }
+    }
+
+    /// Returns how many questions of a lane may be open. The walk never stops, because a slow disk also makes entries late.
+    pub fn max_open(&self, lane: RecheckLane, now: Instant) -> usize {
+        if lane == RecheckLane::Walk && now < self.yields_until { 1 } else { Self::MAX_OPEN }
+    }
 
     /// Records a report of billing. The caller passes the subscriptions of named accounts to [`Self::add_account`].
     pub fn report(&mut self, invalidated: &Invalidated, now: Instant) {
@@ -175,9 +192,14 @@ impl RecheckQueue {
 
     /// Schedules a subscription that is new to this node or was refreshed, if its watcher or its presentity was reported lately.
     pub fn schedule(&mut self, id: SubscriptionId, watcher: &str, presentity: &str, now: Instant) {
-        let last = self.last_report(watcher).into_iter().chain(self.last_report(presentity));
-        if last.map(|reported| now - reported.at).any(|age| age < Self::LATELY) {
+        let is_recent = |report: Report| now - report.at < Self::LATELY && !broken(Mutant::ReportsIgnored);
+        let is_named = [watcher, presentity].iter().filter_map(|party| self.last_named(party)).any(is_recent);
+        let is_among_all = self.all.is_some_and(is_recent);
+        if is_named || is_among_all && self.to_deactivate.contains(&id) {
             self.add(id, watcher);
+        } else if is_among_all {
+            // After a start these are all subscriptions that the manager gets. A reported block must not wait behind them.
+            self.walked.keys.keys.insert((account_hash(watcher), id));
         }
     }
 
@@ -380,9 +402,14 @@ impl RecheckQueue {
         if broken(Mutant::ReportsIgnored) {
             return None;
         }
+        self.last_named(account).into_iter().chain(self.all).max_by_key(|reported| reported.count)
+    }
+
+    /// Returns the last report that names an account or its domain.
+    fn last_named(&self, account: &str) -> Option<Report> {
         let reported = self.reported.get(account).copied();
         let of_domain = account.rfind('@').and_then(|at| self.reported.get(&account[at..])).copied();
-        [reported, of_domain, self.all].into_iter().flatten().max_by_key(|reported| reported.count)
+        reported.into_iter().chain(of_domain).max_by_key(|reported| reported.count)
     }
 }
 
@@ -631,7 +658,7 @@ mod tests {
         queue.report(&Invalidated::Accounts(many.collect()), Instant(60_000));
 
         queue.schedule(SubscriptionId(3), "carol@lab.test", "ann@lab.test", Instant(60_001));
-        assert_eq!(queue.named.waiting().count(), 3);
+        assert_eq!((queue.named.waiting().count(), queue.walked.waiting().count()), (2, 1));
         assert!(queue.reported.len() <= RecheckQueue::ACCOUNTS);
     }
 

@@ -330,6 +330,12 @@ impl Office {
         self.agent.presentity(&PresentityKey::restored(user)).sources
     }
 
+    /// Applies an entry without commands that was written some time ago.
+    pub fn apply_late(&mut self, millis: u64) {
+        let entry = LogEntry::new(self.agent.applied() + 1, self.time - millis);
+        self.agent.handle_entry(entry, clocks(self.time));
+    }
+
     pub fn wait(&mut self, millis: u64) {
         let end = self.time + millis;
         while self.time < end {

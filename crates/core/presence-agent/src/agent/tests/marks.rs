@@ -266,6 +266,19 @@ fn a_reported_block_does_not_wait_for_the_walk() {
     assert!(office.shown(&call).contains("reason=rejected"));
 }
 
+#[test]
+fn the_walk_keeps_one_question_open_for_a_second_after_a_late_entry() {
+    let mut office = office_with_phones(50, &KEYS[..1]);
+    office.wait(1_000);
+    office.apply_late(100);
+
+    office.input(Input::Invalidated(Invalidated::All));
+    assert_eq!(office.questions.len(), 1);
+
+    office.wait(1_200);
+    assert_eq!(office.questions.len(), RecheckQueue::MAX_OPEN);
+}
+
 /// Returns an office whose questions wait for the test, and whose catalogue has billing's list.
 fn listed_office() -> Office {
     let mut office = Office::start(config(false));
