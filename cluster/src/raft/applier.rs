@@ -46,6 +46,9 @@ const RETRY_AFTER: Duration = Duration::from_secs(5);
 const ENTRY_COST: u64 = 1024;
 /// Applying a byte of commands takes about as long as reading this many bytes of a snapshot.
 const COMMAND_COST: u64 = 4;
+/// A snapshot is delayed by up to a second for this many bytes, which is over ten times as long as writing them takes.
+const STAGGERED_PER_SECOND: u64 = 4 << 20;
+const MAX_STAGGER: Duration = Duration::from_secs(120);
 
 pub struct Applier {
     proposals: Arc<Proposals>,
@@ -87,6 +90,8 @@ struct Tail {
     entries: u64,
     /// Uncompressed bytes of commands.
     bytes: u64,
+    /// The log time of the next snapshot, once this part of the log is long enough for one.
+    snapshot_at: Option<u64>,
 }
 
 /// The position up to which entries were handed to the consumer.
@@ -146,11 +151,11 @@ impl Tail {
     }
 }
 
-/// Returns 70 to 100 % of the size of the snapshot at `index`, another part at each node. Writing a large snapshot takes seconds of CPU
-/// time and slows the disk. All replicas have the same log, so they would write at the same time, and no fast majority would be left.
-fn staggered(snapshot_bytes: u64, node: NodeId, index: u64) -> u64 {
-    let per_mille = 700 + SeededRandom::new(node.0.wrapping_add(index)).below(301);
-    snapshot_bytes / 1_000 * per_mille
+/// Returns for how many milliseconds a node delays the snapshot that follows `last_bytes` at `last_index`. Writing a large snapshot takes
+/// seconds of CPU time and slows the disk. All replicas have the same log, so they would write at once, and no fast majority would be left.
+fn stagger(node: NodeId, last_index: u64, last_bytes: u64) -> u64 {
+    let max_seconds = (last_bytes / STAGGERED_PER_SECOND).min(MAX_STAGGER.as_secs());
+    1_000 * SeededRandom::new(node.0.wrapping_add(last_index)).below(max_seconds + 1)
 }
 
 impl Progress {
@@ -334,16 +339,23 @@ impl Applier {
         self.send(GroupEvent::Committed(entry)).await
     }
 
-    fn is_snapshot_due(&self) -> bool {
-        let tail = self.since_snapshot;
+    fn is_snapshot_due(&mut self) -> bool {
+        // A failed snapshot is repeated.
+        if self.snapshots.failure().is_some() {
+            return true;
+        }
+        let tail = &mut self.since_snapshot;
         let is_long = tail.entries >= self.snapshot_every || tail.bytes > self.snapshot_bytes;
-        // A failed snapshot is repeated. The size of the state is unknown while the first snapshot is being written.
-        self.snapshots.failure().is_some()
-            || is_long
-                && !self.snapshots.lacks_first()
-                && self.snapshots.current().is_none_or(|last| {
-                    tail.is_worth(staggered(last.bytes, self.proposals.node, last.index()))
-                })
+        // The size of the state is unknown while the first snapshot is being written.
+        if !is_long || self.snapshots.lacks_first() {
+            return false;
+        }
+        let (index, bytes) = self.snapshots.current().map_or((0, 0), |last| (last.index(), last.bytes));
+        if !tail.is_worth(bytes) {
+            return false;
+        }
+        let now = self.position.stamp.log;
+        now >= *tail.snapshot_at.get_or_insert_with(|| now + stagger(self.proposals.node, index, bytes))
     }
 
     async fn send(&self, event: GroupEvent) -> Result<(), StorageError> {
@@ -563,7 +575,7 @@ mod tests {
 
     #[test]
     fn a_snapshot_waits_until_the_log_since_the_last_one_has_its_cost() {
-        let tail = Tail { entries: 10_000, bytes: 3 << 20 };
+        let tail = Tail { entries: 10_000, bytes: 3 << 20, snapshot_at: None };
 
         assert!(tail.is_worth(0) && tail.is_worth(20 << 20));
         assert!(!tail.is_worth(400 << 20));
@@ -572,13 +584,18 @@ mod tests {
 
     #[test]
     fn the_replicas_of_a_large_state_rarely_write_their_snapshots_together() {
-        let size = 400_000_000;
-        let pairs: Vec<_> =
-            (0..1_000).map(|index| [1, 2].map(|node| staggered(size, NodeId(node), index))).collect();
+        let apart =
+            |index| stagger(NodeId(1), index, 400 << 20).abs_diff(stagger(NodeId(2), index, 400 << 20));
 
-        let together = pairs.iter().filter(|[one, other]| one.abs_diff(*other) < size / 100).count();
+        let together = (0..1_000).filter(|index| apart(*index) < 5_000).count();
 
-        assert!(together < 100, "{together}");
-        assert!(pairs.iter().flatten().all(|bytes| (size / 10 * 7..=size).contains(bytes)));
+        assert!(together < 150, "{together}");
+    }
+
+    #[test]
+    fn a_small_snapshot_is_not_delayed_and_a_huge_one_for_a_limited_time() {
+        let longest = |bytes| (0..1_000).map(|index| stagger(NodeId(1), index, bytes)).max();
+
+        assert_eq!([1 << 20, u64::MAX].map(longest), [Some(0), Some(120_000)]);
     }
 }
