@@ -297,7 +297,7 @@ fn audit(
     runner.phones.apart.clear();
     // The refreshes take minutes, and after three the server ends a call that still rings. Its lamps would count as wrong.
     let [answers, ..] = runner.phones.cleanup();
-    runner.attempt("last answers", answers.into_iter())?;
+    runner.attempt("last answers", answers)?;
     let active = subscriptions.iter().copied().filter(|id| runner.phones.is_active(*id));
     let published = phones.iter().copied().filter(|phone| runner.phones.is_published(*phone));
     let jobs: Vec<_> = active.map(Job::Refresh).chain(published.map(Job::RefreshPublication)).collect();
