@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use proto::v1::{LoginPolicy, RequiredLogin, Role, SetTenantRequest, Tenant};
 
 use crate::BadChangeKind::{Conflict, Forbidden, Invalid};
+use crate::succession::is_only_number;
 use crate::{BY_SIP_PASSWORD, BadChange, Tenancy, domain_of};
 
 /// The name of a session that began at the OpenID provider.
@@ -44,7 +45,8 @@ impl Tenancy {
         // A supplied person is hidden only for lack of an account. When the account returns, its row shows the person or waits.
         let has_left = person.is_missing && (!person.is_supplied || person.waiting.is_some());
         // With a role the row has set `is_sip_login_closed`, which an administrator can clear before the decision.
-        let is_undecided = person.role() == Role::User && person.waiting.is_some();
+        let is_undecided =
+            person.role() == Role::User && person.waiting.as_ref().is_some_and(|row| !is_only_number(row));
         person.is_sip_login_closed || has_left || is_undecided
     }
 

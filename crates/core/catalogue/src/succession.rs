@@ -81,6 +81,12 @@ pub fn waiting_key(row: &WaitingRow) -> u64 {
     placement::hash(format!("{}\n{text}", record.supplier).as_bytes())
 }
 
+/// Returns whether a stored row is the work number of a user of SCIM whose other attributes are applied already. A whole row of SCIM
+/// has a user name.
+pub(crate) fn is_only_number(row: &WaitingRow) -> bool {
+    row.record.as_ref().is_some_and(|record| record.supplier == SCIM && record.user_name.is_empty())
+}
+
 /// Stores the record of a supplier. A row without an id leaves the stored id.
 pub fn set_record(person: &mut Person, record: &SupplierRecord) {
     if record.id.is_empty() && record.user_name.is_empty() {

@@ -86,7 +86,10 @@ pub(super) fn list(
                 row.line
             ));
             marks.entry(holder.address).or_default().closes_sip_login = true;
-        } else if row.waits() && holder.role() == Role::User && row.stored.is_none() {
+        } else if matches!(row.outcome, Outcome::Waits(_))
+            && holder.role() == Role::User
+            && row.stored.is_none()
+        {
             warnings.push(format!(
                 "line {}: the SIP password of {address} does not open the pages while this row waits",
                 row.line
@@ -109,11 +112,7 @@ fn closes_sip_login(row: &Row, holder: &Person, mark: Option<&Mark>) -> bool {
         _ if row.stored.is_some() || waiting.is_some() && *waiting == holder.waiting => false,
         Outcome::Waits(_) => true,
         Outcome::PassedOver | Outcome::Skipped(_) => !row.is_plain,
-        // The row shows a colleague at the desk. SCIM repeats a number with every change.
-        Outcome::Describes | Outcome::Adds => {
-            let is_news = row.record.resource_id == 0 || row.is_extension;
-            is_news && row.has_number() && row.main() != Some(&holder.address)
-        }
+        // A row that is applied without its number says nothing about the holder: colleagues give the switchboard as their number.
         _ => false,
     }
 }

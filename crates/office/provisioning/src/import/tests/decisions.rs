@@ -41,7 +41,7 @@ fn a_corrected_row_withdraws_its_waiting_row() {
 }
 
 #[test]
-fn a_swap_in_an_address_book_takes_the_role_from_the_sip_password() {
+fn a_swap_in_an_address_book_changes_nothing_for_the_holders() {
     let tenancy = administrator(&import(&empty(), &["101,Anna,anna", "102,Ben,ben"]), "101");
     let mut book = rows(&["102,Anna,anna", "101,Ben,ben"]);
     book.iter_mut().for_each(|row| row.is_extension = false);
@@ -49,7 +49,7 @@ fn a_swap_in_an_address_book_takes_the_role_from_the_sip_password() {
     let after = stored(&tenancy, plan(&tenancy, book, &ImportOptions::default()));
 
     assert_eq!(everybody(&after), everybody(&tenancy));
-    assert!(!opens_role(&after, "101"));
+    assert!(opens_role(&after, "101"));
 }
 
 #[test]

@@ -122,7 +122,26 @@ fn a_work_number_of_scim_finds_a_person_and_gives_no_role_to_a_colleague() {
 
     assert_eq!(everybody(&tenancy), ["101 Anna administrator", "ben Ben user"]);
     assert!(opens_role(&tenancy, "101"));
-    assert_eq!(["Bea", "Nina"].map(|name| opens_role(&send(&tenancy, "101", name), "101")), [false; 2]);
+    assert_eq!(
+        everybody(&send(&tenancy, "101", "Bea")),
+        ["101 Anna administrator", "bea Bea user", "ben Ben user"]
+    );
+}
+
+#[test]
+fn the_switchboard_as_a_work_number_leaves_the_login_of_its_holder_open() {
+    for source in [RowSource::Pbx, RowSource::File] {
+        let options = ImportOptions { source, ..ImportOptions::default() };
+        let listed = stored(&empty(), plan(&empty(), rows(&["100,Rita"]), &options));
+        let user = send_user(&listed, "100,Rita", 0, None);
+
+        for before in [administrator(&user, "100"), user] {
+            let after = send_user(&before, "100,Wim", 0, None);
+
+            assert_eq!(["100", "wim"].map(|user| person(&after, user).name), ["Rita", "Wim"]);
+            assert_eq!(after.check_login("100@lab.test", catalogue::BY_SIP_PASSWORD), Ok(()), "{source:?}");
+        }
+    }
 }
 
 #[test]
