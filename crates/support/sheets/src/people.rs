@@ -197,7 +197,7 @@ fn replace_shared_phones(rows: &mut [ImportRow]) -> Vec<String> {
 fn supplier(header: &PeopleHeader) -> String {
     let column = header.first(ColumnMeaning::PersonId).and_then(|at| header.columns.get(&at));
     let is_of_pbx = header.first(ColumnMeaning::VoicemailEmail).is_some()
-        || !header.holder.has_email() && header.names.has(&guess::FOREIGN);
+        || !header.holder.has_email() && guess::is_export(&header.names);
     match column.map_or("", |column| column.key.as_str()) {
         // The reconciliation knows this name: it trusts the mail addresses less, and expects a row for each extension.
         "" if is_of_pbx => "voicemail".to_owned(),

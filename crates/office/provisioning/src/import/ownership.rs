@@ -1,10 +1,10 @@
 //! Which source may change the name and the number of a person. Two sources that disagree would otherwise undo each other's changes, and
 //! each move deletes a history.
 
-use catalogue::succession::{has_left, has_number, is_extension, is_other_name, named_by, scim_id};
+use catalogue::succession::{ENTRA, has_left, has_number, is_extension, is_other_name, named_by, scim_id};
 use catalogue::{Editor, is_blocked};
 use proto::v1::SourceKind::{Accounts, File, Pbx, Provider, Unknown};
-use proto::v1::{Person, SourceKind};
+use proto::v1::{Person, SourceKind, SupplierRecord};
 
 use super::rows::Row;
 
@@ -13,6 +13,12 @@ impl Row {
     pub fn owns_name(&self, person: &Person) -> bool {
         self.overrides_owners()
             || name_rank(self.kind) >= name_owner(person) && !self.has_replaced_name(person)
+    }
+
+    /// Returns whether the row may change the department of a person. Many identity providers have no departments, and then leave
+    /// them to the other sources.
+    pub fn owns_department(&self, person: &Person) -> bool {
+        person.department.is_empty() || !person.suppliers.iter().any(has_department) || self.owns_name(person)
     }
 
     /// Returns whether the row has a former name, which the other source of its rank has replaced.
@@ -112,4 +118,11 @@ pub(super) fn name_owner(person: &Person) -> SourceKind {
 
 pub(super) fn name_rank(kind: SourceKind) -> SourceKind {
     if kind == Accounts { File } else { kind }
+}
+
+/// Returns whether a record is of an identity provider that has departments. The attributes of SCIM are JSON, in which only a key can
+/// have this form, because a text has its quotes escaped.
+fn has_department(record: &SupplierRecord) -> bool {
+    const KEY: &[u8] = br#""department":"#;
+    record.supplier == ENTRA || record.attributes.windows(KEY.len()).any(|part| part == KEY)
 }

@@ -276,6 +276,7 @@ impl Recorder<'_> {
             is_name_of_person(&stored.name) && (keeps_name || !name.is_empty() && !is_name(name))
         });
         fields.email.take_if(|_| keeps_name && !stored.email.is_empty());
+        fields.department.take_if(|_| !row.owns_department(stored));
         // The identity provider does not repeat a block, and a PBX still has the leaver's extension as enabled.
         if !row.is_scim() && is_blocked(stored) && fields.is_blocked == Some(false) {
             let mut effect = "is unblocked";

@@ -56,8 +56,8 @@ const ALIASES: [&str; 12] = [
     "ddi",
     "weiterenummern",
 ];
-/// Columns that only the export of a PBX or of an address book has.
-pub const FOREIGN: [&str; 14] = [
+/// Columns that only the export of a PBX has.
+pub const OF_PBX: [&str; 12] = [
     "tech",
     "technology",
     "secret",
@@ -70,9 +70,14 @@ pub const FOREIGN: [&str; 14] = [
     "usercontext",
     "effectivecalleridname",
     "useruuid",
-    "userprincipalname",
-    "emaildisplayname",
 ];
+/// Columns that only the export of an address book has.
+const OF_ADDRESS_BOOK: [&str; 2] = ["userprincipalname", "emaildisplayname"];
+
+/// Returns whether a file is the export of a PBX or of an address book.
+pub fn is_export(names: &Names) -> bool {
+    names.has(&OF_PBX) || names.has(&OF_ADDRESS_BOOK)
+}
 
 /// Returns the columns that are read. Of several columns with one meaning the preferred column comes first.
 pub fn meanings(
@@ -83,7 +88,7 @@ pub fn meanings(
     // The `user` and the `password` of FreePBX are for logging in to a shared device.
     let has_device_login = names.has(&["extension"]) && names.has(&["tech"]) && !names.has(&["secret"]);
     let of_accounts = if has_device_login { None } else { Columns::of(row)? };
-    let is_foreign = names.has(&FOREIGN) || columns::has_portal_login(names);
+    let is_foreign = is_export(names) || columns::has_portal_login(names);
     let user = names.first(&USER).filter(|_| !is_foreign);
     let other_names = [&EXTENSION[..], &["address", "number", "nummer"], &EXPORTED_EXTENSION, &USER].concat();
     let main =

@@ -26,6 +26,8 @@ pub struct PeopleHeader {
     pub mode: Option<usize>,
     /// The column of the main address is named as one of numbers.
     pub expects_numbers: bool,
+    /// The file has SIP passwords, or another column that only a PBX exports.
+    pub is_of_pbx: bool,
 }
 
 /// A column of a file, as a preview shows it.
@@ -81,6 +83,8 @@ impl PeopleHeader {
             holder: HolderColumns::of(&meanings),
             mode: names.first(&["mode"]),
             expects_numbers: main.is_some_and(|at| names.each(&guess::EXTENSION).contains(&at)),
+            is_of_pbx: names.has(&guess::OF_PBX)
+                || meanings.iter().any(|(_, meaning)| *meaning == ColumnMeaning::SipPassword),
             names,
             columns,
             meanings,

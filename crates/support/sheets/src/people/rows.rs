@@ -22,6 +22,8 @@ const MAX_CELL: usize = 8 << 10;
 const MAX_ODD_CELLS: usize = 20;
 /// The characters of a reason, which may quote a cell.
 const MAX_REASON: usize = 400;
+/// What 3CX exports for an extension that is in no department.
+const NO_DEPARTMENT: &str = "DEFAULT";
 /// The words with which spreadsheets and reports label a row of totals.
 const TOTALS: [&str; 16] = [
     "total",
@@ -116,6 +118,7 @@ impl RowReader<'_> {
         let fields = read.fields.insert(PersonFields::default());
         fields.name = self.remarks.unless_odd(row, header.holder.read(row, HolderField::Name));
         fields.department = self.remarks.unless_odd(row, header.holder.read(row, HolderField::Department));
+        fields.department.take_if(|department| header.is_of_pbx && department.as_str() == NO_DEPARTMENT);
         fields.email = self.remarks.unless_odd(row, header.holder.read(row, HolderField::Email));
         if let Some(at) = header.first(ColumnMeaning::Extension) {
             let user = self.extension(row, at);
@@ -181,8 +184,7 @@ impl RowReader<'_> {
             // Outside the export of a PBX, `number` may be a staff number or a public number.
             let is_vague =
                 |column: &SheetColumn| !column.is_chosen && ["number", "nummer"].contains(&&*column.key);
-            return self.header.first(ColumnMeaning::SipPassword).is_some()
-                || !self.header.columns.get(&at).is_some_and(is_vague);
+            return self.header.is_of_pbx || !self.header.columns.get(&at).is_some_and(is_vague);
         }
         if self.header.expects_numbers || !user.contains(char::is_alphabetic) {
             self.remarks.odd_extensions.push(row.line.to_string());

@@ -226,9 +226,18 @@ fn only_a_column_of_extensions_moves_a_person() {
         ("phone\n101", false),
         ("Nummer\n101", false),
         ("Number,AuthPassword\n101,a", true),
+        ("Number,EmailAddress,OutboundCallerID,VMEnable\n101,anna@example.com,,1", true),
+        ("Number,UserPrincipalName\n101,anna@example.com", false),
     ] {
         assert_eq!(read(sheet).rows[0].is_extension, moves, "{sheet}");
     }
+}
+
+#[test]
+fn the_default_department_of_a_pbx_is_no_department() {
+    let people = fields("Number,Department,VMEnable\n101,DEFAULT,1\n102,Sales,1");
+
+    assert_eq!([people[0].department.as_deref(), people[1].department.as_deref()], [None, Some("Sales")]);
 }
 
 #[test]

@@ -312,3 +312,26 @@ fn the_desk_of_a_leaver_becomes_vacant_without_a_question() {
     assert_eq!(actions(&preview(&active, &["102,Vacant"])), ["waits"]);
     assert_eq!(actions(&preview(&left, &["102,Vacant"])), ["add"]);
 }
+
+#[test]
+fn a_file_changes_a_department_only_if_the_provider_sends_none() {
+    let scim = ImportOptions { source: RowSource::Scim, ..ImportOptions::default() };
+    let in_department = |name: &str| PersonFields { department: Some(name.into()), ..fields("101@lab.test") };
+
+    for (attributes, expected) in [(r#"{"urn":{"department":"Sales"}}"#, "Sales"), ("{}", "Support")] {
+        let user = crate::ScimUser {
+            user_name: "anna".into(),
+            name: Some("Anna".into()),
+            number: Some(crate::ScimNumber::Work("101".into())),
+            attributes: attributes.into(),
+            ..Default::default()
+        };
+        let mut tenancy = stored(&empty(), plan(&empty(), vec![user.creation("lab.test")], &scim));
+
+        for department in ["Sales", "Support"] {
+            tenancy = stored(&tenancy, of_fields(&tenancy, [in_department(department)]));
+        }
+
+        assert_eq!(person(&tenancy, "101").department, expected);
+    }
+}
