@@ -24,6 +24,7 @@
 //! | `succession` | the ids of suppliers, names and desks, and what the next holder of an address does not inherit |
 //! | `credentials` | tokens, invitations and sessions, and the rights of their users |
 //! | `login_policy` | the weakest log-in that a tenant accepts, and its mail domains |
+//! | `mailboxes` | whom a mail address identifies that several people have |
 //! | `makers` | who made a token or an invitation, and what ends with that maker |
 
 mod account;
@@ -32,6 +33,7 @@ mod credentials;
 mod documents;
 mod layered;
 mod login_policy;
+mod mailboxes;
 mod makers;
 mod merging;
 mod name_map;
@@ -54,6 +56,7 @@ pub use credentials::credential_id;
 pub use documents::CatalogueDocuments;
 pub use layered::Layered;
 pub use login_policy::{BY_SINGLE_SIGN_ON, OWN_LOCK_OUT, login_changes, required_login_name};
+pub use mailboxes::has_mail_as_user_name;
 pub use makers::Maker;
 pub use merging::MergePlan;
 pub use name_map::NameMap;

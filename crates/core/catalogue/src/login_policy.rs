@@ -55,15 +55,15 @@ impl Tenancy {
         self.mail_domains.get(domain).map(String::as_str)
     }
 
-    /// Returns the mail address of a person for connectors; `None` if its domain was given to another tenant. An administrator can enter
-    /// any mail address, and would otherwise set the status of that tenant's person at a shared receiver.
+    /// Returns the mail address of a person for connectors; `None` if it does not identify the person, or if its domain was given to
+    /// another tenant. An administrator can enter any mail address, and would otherwise set the status of another person at the receiver.
     pub fn reported_email(&self, address: &str) -> Option<String> {
         self.reportable(address, self.catalogue.email_of(address)?)
     }
 
     /// Applies the rule of [`Self::reported_email`] to the mail address in any record, also of a person who is being erased.
     pub fn reportable(&self, address: &str, email: String) -> Option<String> {
-        if email.is_empty() {
+        if email.is_empty() || self.catalogue.person(address).is_some_and(|person| !self.owns_mail(&person)) {
             return None;
         }
         let owner = self.tenant_of_mail_domain(domain_of(&email));

@@ -11,7 +11,7 @@ use crate::{LoginRefusal, ProvenUser};
 /// The most people whose passwords one log-in is compared with. Each comparison costs a hash.
 const MAX_CANDIDATES: usize = 4;
 
-/// Returns the people with a password whom an account may mean: the holder of this address, and of each tenant the only person
+/// Returns the people with a password whom an account may mean: the holder of this address, and of each tenant one person
 /// with this mail address. Any tenant can enter any mail address, so the password decides.
 pub fn password_users(tenancy: &Tenancy, account: &str) -> Vec<Person> {
     let has_password = |person: &Person| !person.password_hash.is_empty();
@@ -25,15 +25,19 @@ pub fn password_users(tenancy: &Tenancy, account: &str) -> Vec<Person> {
         by_tenant.remove(&tenant_of(tenancy, holder));
     }
     let owner = tenancy.tenant_of_mail_domain(domain_of(&mail));
+    for people in by_tenant.values_mut().filter(|people| people.len() > 1) {
+        people.retain(|person| tenancy.owns_mail(person));
+    }
     let mut by_mail: Vec<_> = by_tenant.into_values().filter_map(only).collect();
     by_mail.sort_by_key(|person| (tenant_of(tenancy, person) != owner, person.since));
     by_address.into_iter().chain(by_mail).take(MAX_CANDIDATES).collect()
 }
 
-/// Returns the holder of an address, or else the only person with this mail address.
+/// Returns the holder of an address, or else the only person whom this mail address identifies.
 pub(crate) fn person_for(tenancy: &Tenancy, account: &str) -> Option<Person> {
     let mail = account.trim().to_lowercase();
-    with_address(tenancy, account).or_else(|| only(with_mail(tenancy, &mail)))
+    with_address(tenancy, account)
+        .or_else(|| only(with_mail(tenancy, &mail).filter(|person| tenancy.owns_mail(person))))
 }
 
 /// Returns the person of an invitation that is valid at `now`, in calendar time.
@@ -88,14 +92,10 @@ pub fn bind(
         (None, None) => {
             let mail =
                 user.mail.clone().or_else(|refusal| trusted_mail(tenancy, tenant, user).ok_or(refusal))?;
-            let found =
-                tenancy.catalogue.with_mail(&mail).filter(|person| person.email == mail && is_member(person));
-            // A deactivated leaver may still have the mail address that the company has given to a newcomer.
-            let (blocked, active): (Vec<_>, Vec<_>) = found.partition(catalogue::is_blocked);
-            // Only the provider shows that there is a newcomer. Otherwise the blocked person could log in as the other entry.
-            let has_newcomer = active.iter().any(|person| catalogue::succession::scim_id(person).is_some());
-            let found = if has_newcomer { active } else { [active, blocked].concat() };
-            let person = only(found).ok_or_else(|| LoginRefusal::MailUnmatched(mail.clone()))?;
+            let person = with_mail(tenancy, &mail)
+                .find(|person| is_member(person) && tenancy.owns_mail(person))
+                .filter(|person| !has_rival(tenancy, person, &user.identity.issuer))
+                .ok_or_else(|| LoginRefusal::MailUnmatched(mail.clone()))?;
             // A mail address can pass to another employee; a subject cannot. The identity of a former provider is replaced.
             if person.identity.as_ref().is_some_and(|bound| bound.issuer == user.identity.issuer) {
                 return Err(LoginRefusal::PersonBound(mail));
@@ -109,6 +109,19 @@ pub fn bind(
     };
     // The refusal of the catalogue would name the person of another tenant.
     if is_bound { Err(LoginRefusal::IdentityTaken) } else { Ok(person) }
+}
+
+/// Returns whether an unknown identity with the mail address of a person may be a colleague who has that address too. The colleague would
+/// get the person's entry and rights.
+fn has_rival(tenancy: &Tenancy, person: &Person, issuer: &str) -> bool {
+    // A blocked colleague may still log in at the provider. That is ruled out if the provider has sent the newcomer, or knows the
+    // colleague under another subject.
+    let is_former_user = |other: &Person| {
+        let is_bound = other.identity.as_ref().is_some_and(|bound| bound.issuer == issuer);
+        catalogue::is_blocked(other) && (is_bound || catalogue::succession::scim_id(person).is_some())
+    };
+    !catalogue::has_mail_as_user_name(person)
+        && tenancy.sharing_mail(person).any(|other| tenancy.has(&other) && !is_former_user(&other))
 }
 
 /// Returns the tenant whose people have mail addresses in a domain. While that is one tenant, the result does not show who has an
@@ -198,6 +211,24 @@ pub(crate) mod tests {
             let tenancy = applied(company(), Kind::SetPerson(person));
 
             assert!(bind(&tenancy, "a.test", &user("new", Some("anna@mail.test")), None).is_err());
+        }
+    }
+
+    #[test]
+    fn a_newcomer_logs_in_with_the_mail_address_of_a_blocked_leaver() {
+        let mut bert = company().catalogue.person("2@a.test").unwrap();
+        bert.email = "anna@mail.test".into();
+        let shared = applied(company(), Kind::SetPerson(bert.clone()));
+        bert.account.get_or_insert_default().is_blocked = true;
+        let left = applied(company(), Kind::SetPerson(bert));
+
+        for (tenancy, expected) in [(shared, None), (left, Some("1@a.test"))] {
+            let by_password = only(password_users(&tenancy, "anna@mail.test"));
+            let by_provider = bind(&tenancy, "a.test", &user("new", Some("anna@mail.test")), None).ok();
+
+            for person in [by_password, by_provider] {
+                assert_eq!(person.map(|person| person.address).as_deref(), expected);
+            }
         }
     }
 

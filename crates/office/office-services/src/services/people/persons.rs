@@ -243,6 +243,11 @@ pub async fn set(
             .catalogue
             .present(address.as_str())
             .is_some_and(|before| before.is_supplied && texts(&before) != texts(&person));
+    let tenancy = api.known_catalogue();
+    let sharing = fields
+        .email
+        .as_ref()
+        .and_then(|_| tenancy.sharing_mail(&person).find(|other| !catalogue::succession::has_left(other)));
     let warning = match api.auth.is_some() {
         true if fields.is_blocked() => "the block closes the pages and ends forwards only; to refuse phones, block the account in billing or the accounts file".to_owned(),
         true if !resolved.is_account => {
@@ -256,7 +261,9 @@ pub async fn set(
         _ if person.is_missing => {
             "the person stays hidden until billing or the accounts file lists the account again".to_owned()
         }
-        _ => String::new(),
+        _ => sharing.map_or_else(String::new, |other| {
+            format!("{} has this mail address too, so log-ins and connectors use it for at most one of them", other.address)
+        }),
     };
     Ok(v1::PersonChanged { version, person: Some(catalogue::shown(person)), warning })
 }
