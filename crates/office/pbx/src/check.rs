@@ -32,6 +32,8 @@ pub struct PbxAnswers {
     /// The log-in at the control link, which may have a warning.
     pub control: Option<Result<Option<String>, String>>,
     pub control_addresses: Vec<IpAddr>,
+    /// The switch has listed neither a user nor a phone in the entry's domain.
+    pub has_no_users: bool,
     /// Of an upstream with AMI, by name.
     pub endpoints: Option<Result<BTreeMap<String, AmiEndpoint>, String>>,
     /// The addresses from which the phones of these endpoints have registered through a dispatcher.
@@ -95,6 +97,12 @@ impl PbxAnswers {
         };
         add("server", self.of_server());
         add("kind", self.of_kind(pbx));
+        if self.has_no_users {
+            let domain = &pbx.settings.domain;
+            let text =
+                format!("the switch has no user and no phone in {domain}; check the spelling of the domain");
+            add("domain", vec![warning(text)]);
+        }
         add("domains", self.of_domains(pbx, served));
         add("upstream", self.of_upstream(pbx));
         add("vouches", self.of_vouching(pbx));

@@ -42,6 +42,7 @@ enum Step {
 Examples:
   vedette ctl pbx connect acme.example --ami 192.0.2.20 --ami-user vedette --admin 101
   vedette ctl pbx connect acme.example --event-socket 192.0.2.20 --admin 101 --base-url https://presence.acme.example
+  vedette ctl pbx connect acme.example --event-socket 192.0.2.20 --admin 101 --domains '*'
 
 It asks for the password, and adds a tenant if the domain is not served. Run it again to add new extensions, or to change the password.
 docs/connect.md has the lines for the PBX.")]

@@ -51,14 +51,34 @@ fn a_wrong_password_stores_nothing_and_a_wrong_administrator_adds_no_person() {
 }
 
 #[test]
-fn the_command_takes_no_domain_from_a_switch_that_relays_its_calls() {
+fn the_command_uses_the_entry_that_serves_the_domain_and_needs_no_sip_address() {
     let server = VEDETTE.up(&["--managers", "1"]);
     let switch = start_switch(DIRECTORY);
     server.ctl(&["pbx", "add", "vedette.test", &switch, "--kind", "freeswitch", "--domains", "*", "--force"]);
 
-    let refusal = connect(&server, &switch, "secret", "101").unwrap_err();
+    let linked = connect(&server, &switch, "secret", "101").unwrap();
+    let again = connect(&server, &switch, "secret", "101").unwrap();
+    let other_switch = connect(&server, &start_switch(DIRECTORY), "secret", "101").unwrap_err();
+    let mistyped = connect_domain(&server, "acne.test", &switch, "secret", "101").unwrap_err();
 
-    assert!(refusal.contains("serves acme.test too"), "{refusal}");
+    assert!(linked.contains("2 added"), "{linked}");
+    assert!(again.contains("the entry of vedette.test serves this domain too"), "{again}");
+    assert!(other_switch.contains("serves acme.test too"), "{other_switch}");
+    assert!(mistyped.contains("no user and no phone in acne.test"), "{mistyped}");
+    assert_eq!(json(&server, &["pbx"])["pbxs"].as_array().unwrap().len(), 1);
+    assert!(!server.ctl(&["tenant"]).contains("acne.test"));
+}
+
+#[test]
+fn a_domain_that_the_switch_lacks_stores_nothing() {
+    let server = VEDETTE.up(&["--managers", "1"]);
+
+    let refusal =
+        connect_domain(&server, "acne.test", &start_switch(DIRECTORY), "secret", "101").unwrap_err();
+
+    assert!(refusal.contains("no user and no phone in acne.test"), "{refusal}");
+    assert!(json(&server, &["pbx"])["pbxs"].as_array().unwrap().is_empty());
+    assert!(!server.ctl(&["tenant"]).contains("acne.test"));
 }
 
 #[test]

@@ -7,8 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use http_api::json::{
-    Imported, Pbx, PbxCheck, PbxLinkStatus, PbxVerdict, Person, PersonInvited, PersonRole, SetPerson,
-    SetTenant,
+    Imported, Pbx, PbxLinkStatus, PbxVerdict, Person, PersonInvited, PersonRole, SetPerson, SetTenant,
 };
 use http_api::names::JSON;
 use http_api::routes;
@@ -42,6 +41,9 @@ pub struct Connect {
     /// FreeSWITCH's event socket: host or host:port
     #[arg(long, value_name = "HOST")]
     event_socket: Option<String>,
+    /// The other domains of the switch, whose states the same link reads; '*' is every served domain without another PBX
+    #[arg(long, value_name = "DOMAIN,...", value_delimiter = ',', conflicts_with = "ami")]
+    domains: Option<Vec<String>>,
     /// The file with the password of AMI or the event socket; - is the standard input, or a prompt
     #[arg(long, value_name = "FILE", default_value = "-", value_parser = path_flag())]
     #[arg(aliases = ["ami-password-file", "event-socket-password-file"])]
@@ -59,32 +61,35 @@ pub async fn run(client: &Client, args: Connect, out: &mut Output<'_>) -> Result
     invitations::check_base_url(client, args.base_url.as_ref())?;
     let domain = args.domain.trim().to_lowercase();
     let pbxs = client.call(routes::PBXS).await?.pbxs;
-    let mut settings = args.laid_over(present_entry(&pbxs, &domain)?).await?;
+    let present = serving_entry(&pbxs, &domain);
+    let entry = present.map_or(domain.as_str(), Pbx::domain);
+    let settings = args.changed_settings(present, &domain).await?;
 
     let is_new_tenant = add_tenant(client, &domain).await?;
-    let check = match checked(client, &domain, &settings).await {
-        Ok(check) => check,
-        Err(failure) => {
-            // The check needs a served domain. Without this removal, each mistyped attempt would leave a tenant.
-            if is_new_tenant {
-                client.call(routes::REMOVE_TENANT.at([&domain])).await?;
-            }
-            return Err(failure);
-        }
+    let checked = match settings {
+        Some(settings) => checked(client, entry, settings, is_new_tenant).await.map(Some),
+        None if is_new_tenant => check_users(client, &domain).await.map(|()| None),
+        None => Ok(None),
     };
+    // The checks need a served domain. Without this removal, each mistyped attempt would leave a tenant.
+    if checked.is_err() && is_new_tenant {
+        client.call(routes::REMOVE_TENANT.at([&domain])).await?;
+    }
+    let checked = checked?;
     if is_new_tenant {
         step_done(out, "tenant", &format!("{domain} is added"))?;
     }
-    if let Some(kind) = &check.kind {
-        settings["kind"] = json!(kind);
+    if let Some(settings) = &checked {
+        client.call(routes::SET_PBX.at([entry]).file(JSON, settings.to_string())).await?;
+        step_done(out, "PBX", "accepts the log-in, and is stored")?;
+    } else {
+        step_done(out, "PBX", &format!("the entry of {entry} serves this domain too"))?;
     }
-    client.call(routes::SET_PBX.at([&domain]).file(JSON, settings.to_string())).await?;
-    step_done(out, "PBX", "accepts the log-in, and is stored")?;
     // The status names the demo accounts only while they work beyond loopback, so it cannot tell whether this first PBX has ended any.
     if pbxs.is_empty() {
         step_done(out, "demo", "any demo accounts have ended, because their passwords are public")?;
     }
-    let pbx = wait_for_states(client, &domain).await?;
+    let pbx = wait_for_states(client, entry).await?;
     step_done(out, "states", "follow the PBX")?;
     let imported = import(client, &domain).await?;
     step_done(out, "people", &imported.summary())?;
@@ -102,6 +107,27 @@ pub async fn run(client: &Client, args: Connect, out: &mut Output<'_>) -> Result
 }
 
 impl Connect {
+    /// Returns the settings to store; `None` if the entry of another domain has this link already.
+    async fn changed_settings(&self, present: Option<&Pbx>, domain: &str) -> Result<Option<Value>, Failure> {
+        if let Some(switch) = present.filter(|pbx| pbx.domain() != domain) {
+            let linked = switch.settings.get("event_socket").and_then(|link| link["server"].as_str());
+            // A command about one tenant must not move the other tenants to another switch, or take the switch from them.
+            let has_other_server = linked.is_some() && linked != self.event_socket.as_deref();
+            if has_other_server || self.ami.is_some() || self.domains.is_some() {
+                return Err(Failure::NotDone(format!(
+                    "the PBX of {} serves {domain} too, by its `domains`; use --event-socket {}, without --domains",
+                    switch.domain(),
+                    printable(linked.unwrap_or("HOST"))
+                )));
+            }
+            if linked.is_some() {
+                return Ok(None);
+            }
+        }
+        let settings = present.map(|pbx| pbx.settings.clone()).unwrap_or_default();
+        self.laid_over(Value::Object(settings)).await.map(Some)
+    }
+
     /// Returns the settings with the link of the flags. Other fields stay, such as `upstream` and the link's `calls`.
     async fn laid_over(&self, mut settings: Value) -> Result<Value, Failure> {
         let (link, what, server) = match &self.ami {
@@ -112,6 +138,9 @@ impl Connect {
         settings[link]["password"] = json!(secret::read(what, &self.password_file).await?);
         if let Some(user) = &self.ami_user {
             settings[link]["user"] = json!(user);
+        }
+        if let Some(domains) = crate::list_flag(self.domains.clone()) {
+            settings["domains"] = json!(domains);
         }
         Ok(settings)
     }
@@ -125,24 +154,18 @@ fn step_done(out: &mut Output<'_>, step: &str, text: &str) -> Result<(), Failure
     Ok(())
 }
 
-/// Returns the settings of the domain's entry, or empty settings.
-fn present_entry(pbxs: &[Pbx], domain: &str) -> Result<Value, Failure> {
-    if let Some(own) = pbxs.iter().find(|pbx| pbx.domain() == domain) {
-        return Ok(Value::Object(own.settings.clone()));
-    }
-    // An entry of its own would take the domain from the switch, and the calls of its phones would stop being relayed.
-    if let Some(switch) = pbxs.iter().find(|pbx| has_other_domain(pbx, domain)) {
-        return Err(Failure::NotDone(format!(
-            "the PBX of {} serves {domain} too, by its `domains`; import the people from its export, and invite one of them (docs/customers.md)",
-            switch.domain()
-        )));
-    }
-    Ok(json!({}))
+/// Returns the domain's own entry, or else the switch that serves the domain. A new entry would take the domain from that switch, and the
+/// calls of its phones would stop being relayed.
+fn serving_entry<'a>(pbxs: &'a [Pbx], domain: &str) -> Option<&'a Pbx> {
+    let own = pbxs.iter().find(|pbx| pbx.domain() == domain);
+    own.or_else(|| entry_naming(pbxs, domain)).or_else(|| entry_naming(pbxs, "*"))
 }
 
-fn has_other_domain(pbx: &Pbx, domain: &str) -> bool {
-    let others = pbx.settings.get("domains").and_then(Value::as_array);
-    others.is_some_and(|others| others.iter().any(|other| other == "*" || other == domain))
+fn entry_naming<'a>(pbxs: &'a [Pbx], domain: &str) -> Option<&'a Pbx> {
+    pbxs.iter().find(|pbx| {
+        let others = pbx.settings.get("domains").and_then(Value::as_array);
+        others.is_some_and(|others| others.iter().any(|other| other == domain))
+    })
 }
 
 /// Serves the domain by a tenant with the same name, unless the domain is served. Returns whether the tenant is new.
@@ -163,17 +186,44 @@ async fn add_tenant(client: &Client, domain: &str) -> Result<bool, Failure> {
     Ok(true)
 }
 
-/// Returns a check in which no part fails. Its optional parts and their lines are left to `pbx check`: they belong to the second step.
-async fn checked(client: &Client, domain: &str, settings: &Value) -> Result<PbxCheck, Failure> {
-    let check = client.call(routes::CHECK_PBX.at([domain]).file(JSON, settings.to_string())).await?;
-    if let Some(failed) = check.findings.iter().find(|finding| finding.verdict == PbxVerdict::Fails) {
-        let reason = printable(&format!("{}: {}", failed.part, failed.text));
+/// Returns the settings with the kind of the PBX, if their link works. The optional parts and their lines are left to `pbx check`: they
+/// belong to the second step.
+async fn checked(
+    client: &Client,
+    entry: &str,
+    mut settings: Value,
+    is_new_tenant: bool,
+) -> Result<Value, Failure> {
+    let check = client.call(routes::CHECK_PBX.at([entry]).file(JSON, settings.to_string())).await?;
+    let mut failure = None;
+    for finding in &check.findings {
+        let is_needed = matches!(finding.part.as_str(), "ami" | "event_socket");
+        // A tenant that exists has the right name, and may have no phone yet.
+        let is_mistyped = is_new_tenant && finding.part == "domain";
+        if is_mistyped || (is_needed && finding.verdict == PbxVerdict::Fails) {
+            failure = Some(printable(&format!("{}: {}", finding.part, finding.text)));
+        } else if matches!(finding.verdict, PbxVerdict::Fails | PbxVerdict::Warning) {
+            warn(&finding.text);
+        }
+    }
+    if let Some(reason) = failure {
         return Err(Failure::NotDone(format!("{reason}\nNothing was stored; {RECIPE}.")));
     }
-    for finding in check.findings.iter().filter(|finding| finding.verdict == PbxVerdict::Warning) {
-        warn(&finding.text);
+    if let Some(kind) = &check.kind {
+        settings["kind"] = json!(kind);
     }
-    Ok(check)
+    Ok(settings)
+}
+
+/// Refuses a domain in which a shared switch has no user, because its name is probably mistyped.
+async fn check_users(client: &Client, domain: &str) -> Result<(), Failure> {
+    let Imported { added, skipped, refused, .. } = people::import::from_pbx(client, domain, true).await?;
+    if added + skipped + refused == 0 {
+        return Err(Failure::NotDone(format!(
+            "the switch has no user and no phone in {domain}; check the spelling of the domain\nNothing was stored."
+        )));
+    }
+    Ok(())
 }
 
 /// Returns the entry when its link has listed the states, so that the page has them when the command ends.
@@ -198,7 +248,7 @@ async fn wait_for_states(client: &Client, domain: &str) -> Result<Pbx, Failure> 
 }
 
 async fn import(client: &Client, domain: &str) -> Result<Imported, Failure> {
-    let imported = people::import::from_pbx(client, domain).await?;
+    let imported = people::import::from_pbx(client, domain, false).await?;
     for warning in &imported.warnings {
         warn(warning);
     }

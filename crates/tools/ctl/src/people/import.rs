@@ -128,10 +128,11 @@ pub async fn run(client: &Client, args: Args, out: &mut Output<'_>) -> Result<()
 }
 
 /// Imports the extensions of a domain's PBX.
-pub async fn from_pbx(client: &Client, domain: &str) -> Result<Imported, Failure> {
+pub async fn from_pbx(client: &Client, domain: &str, preview: bool) -> Result<Imported, Failure> {
     let query = ImportQuery {
         source: Some(ImportOrigin::Pbx),
         domain: Some(domain.to_owned()),
+        preview,
         ..ImportQuery::default()
     };
     send(client, &query, Vec::new()).await

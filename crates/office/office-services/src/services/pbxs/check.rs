@@ -209,6 +209,12 @@ impl RunningCheck<'_> {
         {
             answers.control_addresses = resolved.servers.iter().map(|server| server.address.ip()).collect();
         }
+        // A switch whose phones are all in other domains causes a warning, so no other switch needs this second log-in.
+        if !pbx.has_ami() && matches!(answers.control, Some(Ok(Some(_)))) {
+            let hosts = api.integrations.entries().own_hosts(pbx);
+            let listed = timeout_at(deadline, pbx::list_extensions(pbx.clone(), hosts, all)).await;
+            answers.has_no_users = matches!(listed, Ok(Ok(listed)) if listed.names.is_empty());
+        }
         // After a refused log-in another one would bring a ban closer.
         if !matches!(answers.control, Some(Ok(_))) || !pbx.has_ami() || !pbx.settings.upstream {
             return answers;

@@ -5,6 +5,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use catalogue::{BadChangeKind, Editor, Tenancy, domain_of};
+use control_link::PbxHosts;
 use futures_util::{StreamExt, stream};
 use placement::PresentityKey;
 use presence_agent::api::{ApiReply, Write};
@@ -23,7 +24,7 @@ use tonic::{Code, Status};
 use super::PeopleService;
 use crate::links::integrations::IntegrationEntries;
 use crate::state::{OfficeApi, OfficeLink};
-use crate::writes::conditions::time_left;
+use crate::writes::conditions::{catch_up_integrations, time_left};
 use crate::writes::import_plans;
 
 /// After 4 s without a sign of this manager the HTTP role reports an interruption. An import that went on then could undo later changes,
@@ -61,7 +62,7 @@ pub async fn import(
         ImportSource::Rows => of_file(api, api.editor(&tenancy, &rights), request.rows, &mut warnings),
         ImportSource::Scim => of_scim(api.editor(&tenancy, &rights), request.rows, &options.domain)?,
         ImportSource::Accounts => of_accounts(api, &tenancy, &rights).await?,
-        ImportSource::Pbx => of_pbx(api, &tenancy, &rights, &request.domain, &mut warnings).await?,
+        ImportSource::Pbx => of_pbx(link, &tenancy, &rights, &request.domain, &mut warnings).await?,
         ImportSource::Waiting => Vec::new(),
     };
     let has_accounts = api.has_accounts;
@@ -392,36 +393,28 @@ async fn of_accounts(
 }
 
 async fn of_pbx(
-    api: &OfficeApi,
+    link: &OfficeLink,
     tenancy: &Tenancy,
     rights: &ConnectorRights,
     domain: &str,
     warnings: &mut Vec<String>,
 ) -> Result<Vec<ImportRow>, Status> {
+    let api = link.api()?;
     api.integrations.egress.check()?;
-    let wanted = connectors::normalized(domain.trim());
-    let is_meant =
-        |domain: &String| catalogue::covers(rights, domain) && (wanted.is_empty() || wanted == *domain);
+    // A switch may serve the domain only since the last change of the catalogue.
+    catch_up_integrations(link).await?;
     let entries = api.integrations.entries();
-    let domains = entries.pbxs.iter().map(|(domain, _)| domain).filter(|domain| is_meant(domain));
-    let pbxs = domains.filter_map(|domain| entries.pbx(domain));
-    let pbx = match <[_; 1]>::try_from(pbxs.filter(|pbx| pbx.has_control()).collect::<Vec<_>>()) {
-        Ok([pbx]) => pbx,
-        Err(none) if none.is_empty() => {
-            return Err(refusal(BadChangeKind::Missing.because(
-                "no PBX with a control link is set for the domain",
-                "add `ami` or `event_socket` to its PBX, or import the export of the PBX",
-            )));
-        }
-        Err(_) => {
-            return Err(refusal(
-                BadChangeKind::Invalid.because("several domains have a PBX", "name the domain"),
-            ));
-        }
+    let domain = match connectors::normalized(domain.trim()) {
+        named if !named.is_empty() => named,
+        _ => only_linked_domain(&entries, rights)?,
     };
-    let domain = pbx.settings.domain.clone();
+    let pbx = entries.pbx(&domain).filter(|pbx| pbx.has_control() && catalogue::covers(rights, &domain));
+    let pbx = pbx.ok_or_else(no_control_link)?;
     let has_ami = pbx.has_ami();
-    let hosts = entries.own_hosts(&pbx);
+    let is_own_entry = pbx.settings.domain == domain;
+    let hosts = if is_own_entry { entries.own_hosts(&pbx) } else { PbxHosts::of([domain.clone()]) };
+    // The warnings of a shared switch may name the domains of other tenants.
+    let shows_warnings = rights.is_operator || !pbx.has_several_domains();
     let listed = pbx::list_extensions(pbx, hosts, &api.integrations.pbx_settings()).await;
     let listed = listed.map_err(|why| {
         refusal(BadChangeKind::Conflict.because(
@@ -429,7 +422,9 @@ async fn of_pbx(
             "correct that, or import the export of the PBX",
         ))
     })?;
-    warnings.extend(listed.warnings);
+    if shows_warnings {
+        warnings.extend(listed.warnings);
+    }
     // The caller id of an alias does not rename its user.
     let fields = listed.names.into_iter().map(|(extension, name)| {
         let address = format!("{extension}@{domain}");
@@ -451,6 +446,25 @@ async fn of_pbx(
         warnings.push("the PBX has sent no names; if its endpoints have a `callerid`, load Asterisk's module func_pjsip_endpoint".to_owned());
     }
     Ok(rows)
+}
+
+/// Returns the domain of the only entry with a control link that the rights cover.
+fn only_linked_domain(entries: &IntegrationEntries, rights: &ConnectorRights) -> Result<String, Status> {
+    let linked = entries.usable_pbxs().filter(|pbx| pbx.checked.has_control());
+    let mut domains =
+        linked.map(|pbx| &pbx.checked.settings.domain).filter(|domain| catalogue::covers(rights, domain));
+    match (domains.next(), domains.next()) {
+        (Some(domain), None) => Ok(domain.clone()),
+        (None, _) => Err(no_control_link()),
+        _ => Err(refusal(BadChangeKind::Invalid.because("several domains have a PBX", "name the domain"))),
+    }
+}
+
+fn no_control_link() -> Status {
+    refusal(BadChangeKind::Missing.because(
+        "no PBX with a control link is set for the domain",
+        "add `ami` or `event_socket` to its PBX, or import the export of the PBX",
+    ))
 }
 
 fn numbered(fields: impl Iterator<Item = PersonFields>) -> Vec<ImportRow> {
