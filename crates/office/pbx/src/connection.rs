@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use control_link::{
     ActionId, AmiListing, CallKind, CallRefusal, ControlSession, ListedExtensions, Loss, PbxHosts,
-    SessionOutput, Wish,
+    SessionOutput, SwitchSession, Wish,
 };
 use limits::GrowingPause;
 use metrics::counter;
@@ -111,8 +111,6 @@ pub enum ControlFailure {
 }
 
 const NO_CONTROL: &str = "the PBX has no control link";
-const NO_NAMES: &str =
-    "the event socket gives no names; import the export of the PBX, or a list of the staff";
 const NO_DIRECTORY: &str = "the switch lists no directory of this domain, so only the users of registered phones are read, without \
     names; import the export of the PBX for the rest";
 const QUEUE: usize = 256;
@@ -487,8 +485,11 @@ async fn list_by(
 ) -> Result<ListedExtensions, String> {
     let control = pbx.control.clone().ok_or(NO_CONTROL)?;
     let list = async {
-        let ControlProtocol::Ami(settings) = control.protocol.clone() else {
-            return list_users(pbx, control.session(), hosts, all).await;
+        let settings = match control.protocol {
+            ControlProtocol::Ami(settings) => settings,
+            ControlProtocol::EventSocket(settings) => {
+                return list_users(pbx, SwitchSession::new(settings).with_names(), hosts, all).await;
+            }
         };
         let mut listing = listing(settings);
         let mut buffer = vec![0; READ_BYTES];
@@ -507,10 +508,10 @@ async fn list_by(
     listed.map_err(|failure: ControlFailure| failure.to_string())
 }
 
-/// Returns the users of the entry's own domain from the first list of a session, which has no names.
+/// Returns the users of one domain from the first list of a session.
 async fn list_users(
     pbx: Arc<CheckedPbx>,
-    mut session: Box<dyn ControlSession>,
+    mut session: SwitchSession,
     hosts: PbxHosts,
     all: &Pbxs,
 ) -> Result<ListedExtensions, ControlFailure> {
@@ -528,7 +529,11 @@ async fn list_users(
             match output {
                 SessionOutput::Send(text) => write(&mut socket, &text).await?,
                 SessionOutput::Users { users, .. } => {
-                    listed.names.extend(users.iter().map(|user| (user.user().into_owned(), String::new())));
+                    for address in &users {
+                        let user = address.user().into_owned();
+                        let name = session.name_of(&user);
+                        listed.names.insert(user, name);
+                    }
                 }
                 SessionOutput::State { address, package: package::PRESENCE, document, .. } => {
                     // Parking slots and feature keys have a state too, under names such as `park+5901`.
@@ -546,8 +551,6 @@ async fn list_users(
                     if listed.names.is_empty() {
                         listed.names = with_phones;
                         listed.warnings.push(NO_DIRECTORY.to_owned());
-                    } else {
-                        listed.warnings.push(NO_NAMES.to_owned());
                     }
                     return Ok(listed);
                 }

@@ -8,8 +8,7 @@ use test_kit::{Server, until};
 
 use crate::VEDETTE;
 
-const DIRECTORY: &str =
-    "userid|context|domain|group\n101|default|acme.test|default\n102|default|acme.test|default\n";
+const DIRECTORY: &str = "101|default|acme.test|default|||Anna Berg|101\n102|default|acme.test|default||||\n";
 
 #[test]
 fn one_command_gives_the_people_their_states_and_an_invitation_and_can_be_repeated() {
@@ -26,6 +25,7 @@ fn one_command_gives_the_people_their_states_and_an_invitation_and_can_be_repeat
     }
     assert!(second.contains("0 added, 0 changed, 2 unchanged") && !second.contains("is added"), "{second}");
     assert_eq!(json(&server, &["people", "show", "101@acme.test"])["role"], "administrator");
+    assert_eq!(json(&server, &["people", "show", "101@acme.test"])["name"], "Anna Berg");
     assert_eq!(json(&server, &["presence", "101@acme.test"])["status"], "available");
     assert_ne!(json(&server, &["pbx", "acme.test"])["upstream"], true);
     until("the demo has ended", || {

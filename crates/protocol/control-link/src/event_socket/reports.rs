@@ -1,6 +1,6 @@
 //! Reads the events and lists of FreeSWITCH into values of limited size.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use presence::format::dialog_info::Direction;
 use presence::format::message_summary::MessageSummary;
@@ -92,6 +92,9 @@ struct ChannelRow {
 
 const MAX_PROFILES: usize = 64;
 const MAX_DISPLAY_NAME: usize = 64;
+/// The columns of `list_users`, and the place of `effective_caller_id_name` among them.
+const USER_COLUMNS: usize = 8;
+const NAME_COLUMN: usize = 6;
 const MAX_LOT: usize = 160;
 /// The prefixes of the keys that the scripts of FusionPBX light.
 const FEATURES: [&str; 5] = ["flow", "dnd", "forward", "agent", "voicemail"];
@@ -164,13 +167,18 @@ pub(super) fn registrations(text: &str) -> impl Iterator<Item = Account> {
     text.lines().filter_map(|line| Account::parse(line.strip_prefix("User:")?.trim()))
 }
 
-/// Returns the users in the directory of a host, from lines that begin with `user|context|host|`.
-pub(super) fn users(text: &str, host: &str) -> BTreeSet<Account> {
-    let account = |line: &str| {
-        let mut columns = line.split('|');
-        Account::new(columns.next()?, columns.nth(1).filter(|listed| listed.eq_ignore_ascii_case(host))?)
-    };
-    text.lines().filter_map(account).collect()
+/// Returns the users in the directory of a host, from lines that begin with `user|context|host|`. A name is empty if the switch has none.
+pub(super) fn users(text: &str, host: &str) -> BTreeMap<Account, String> {
+    text.lines().filter_map(|line| user(line, host)).collect()
+}
+
+fn user(line: &str, host: &str) -> Option<(Account, String)> {
+    let columns: Vec<_> = line.splitn(USER_COLUMNS + 1, '|').collect();
+    let listed_host = columns.get(2).filter(|listed| listed.eq_ignore_ascii_case(host))?;
+    let account = Account::new(columns[0], listed_host)?;
+    // The switch escapes no `|`, so in a longer line the column of the name is not known.
+    let has_name = columns.len() == USER_COLUMNS && columns[NAME_COLUMN] != columns[0];
+    Some((account, if has_name { shortened(columns[NAME_COLUMN], MAX_DISPLAY_NAME) } else { String::new() }))
 }
 
 /// Returns the parked channels. The answer looks like XML, but has one element in each line and no escapes.

@@ -2,10 +2,11 @@
 //!
 //! The switch answers commands in their order, and sends no event while a command waits. So only one question is open at a time.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use presence::format::dialog_info::Direction;
 use presence::format::message_summary::MessageSummary;
 use sip::Instant;
 
@@ -30,6 +31,8 @@ pub struct SwitchSession {
     lamps: SwitchLamps,
     rates: CallRates,
     last_call: u64,
+    /// The names in the last complete directory, by user; `None` unless [`Self::with_names`].
+    names: Option<BTreeMap<String, String>>,
     outputs: VecDeque<SessionOutput>,
 }
 
@@ -61,6 +64,10 @@ struct Connection {
     warning: Option<String>,
     /// What is missing since the last list of registrations.
     omission: Option<String>,
+    /// The hosts under which phones have registered, in lower case.
+    hosts_with_phones: BTreeSet<String>,
+    /// A host without phones, from which a registered user has called.
+    stray_host: Option<String>,
 }
 
 #[derive(Clone, Copy, Default, PartialEq)]
@@ -263,9 +270,21 @@ impl SwitchSession {
             lamps: SwitchLamps::default(),
             rates: CallRates::new(settings.calls.as_ref()),
             last_call: 0,
+            names: None,
             outputs: VecDeque::new(),
             settings,
         }
+    }
+
+    /// Keeps the names of the users, for an import of one domain.
+    pub fn with_names(mut self) -> SwitchSession {
+        self.names = Some(BTreeMap::new());
+        self
+    }
+
+    /// Returns the name that the directory has for a user; empty if it has none.
+    pub fn name_of(&self, user: &str) -> String {
+        self.names.as_ref().and_then(|names| names.get(user)).cloned().unwrap_or_default()
     }
 
     fn handle_frame(&mut self, Frame { kind, text }: Frame, now: Instant) -> Result<(), Loss> {
@@ -410,6 +429,7 @@ impl SwitchSession {
         }
         connection.switch.set_hosts(hosts);
         connection.lists = 0;
+        connection.stray_host = None;
         self.lamps.wishes.check_all();
     }
 
@@ -436,6 +456,7 @@ impl SwitchSession {
     /// An event may be newer than the list. So after the first list a difference only causes a question about that user.
     fn handle_registrations(&mut self, mut listed: BTreeSet<Account>) {
         let connection = &mut self.connection;
+        listed.iter().for_each(|account| connection.note_phone(account));
         let example = listed.first().cloned();
         listed.retain(|account| connection.switch.address(account).is_some());
         connection.omission = example.filter(|_| listed.is_empty()).map(|example| {
@@ -462,7 +483,7 @@ impl SwitchSession {
             .connection
             .switch
             .registered()
-            .all(|account| !account.host().eq_ignore_ascii_case(host) || listed.contains(account));
+            .all(|account| !account.host().eq_ignore_ascii_case(host) || listed.contains_key(account));
         if let Some(domain) = self
             .connection
             .switch
@@ -470,16 +491,21 @@ impl SwitchSession {
             .get(host)
             .filter(|_| is_complete && (1..=self.settings.max_names).contains(&listed.len()))
         {
-            let users = listed.iter().filter_map(|account| self.connection.switch.address(account)).collect();
+            let users = listed.keys().filter_map(|account| self.connection.switch.address(account)).collect();
             self.outputs.push_back(SessionOutput::Users { domain: domain.clone(), users });
+            if let Some(names) = &mut self.names {
+                *names =
+                    listed.iter().map(|(account, name)| (account.user().to_owned(), name.clone())).collect();
+            }
         }
         let asked = self.settings.asked.iter().filter_map(|user| Account::new(user, host));
-        self.connection.count_mailboxes(asked.chain(listed));
+        self.connection.count_mailboxes(asked.chain(listed.into_keys()));
     }
 
     fn handle_report(&mut self, report: Report, now: Instant) {
         match report {
             Report::Channel(leg) => {
+                self.check_caller(&leg);
                 if let Some(account) = leg.account.clone().filter(|_| leg.state == LegState::Ended) {
                     self.repeat_lamp(account, now);
                 }
@@ -491,6 +517,7 @@ impl SwitchSession {
                 self.connection.switch.set_slot(&id, slot.as_ref());
             }
             Report::Registered(account) => {
+                self.connection.note_phone(&account);
                 self.connection.switch.set_registered(&account, true);
                 self.repeat_lamp(account, now);
             }
@@ -509,6 +536,26 @@ impl SwitchSession {
             Report::CallFailed(cause) => self.connection.warn(format!(
                 "the PBX cannot ring a user's own phone ({cause}); check `dial-string` in its directory"
             )),
+        }
+    }
+
+    /// Records a host whose calls match no user. With `force-register-domain` a phone is registered under the switch's own domain, and its
+    /// calls have the host that the phone is set to.
+    fn check_caller(&mut self, leg: &Leg) {
+        // Only an entry with one domain has a fallback, and only such an entry can have `host`.
+        let (Some(fallback), Some(account)) = (&self.hosts.entry.fallback, &leg.account) else { return };
+        let connection = &mut self.connection;
+        let host = account.host().to_ascii_lowercase();
+        // A host with phones is the domain of another customer, who may have the same extensions.
+        let is_known =
+            connection.switch.hosts().contains_key(&host) || connection.hosts_with_phones.contains(&host);
+        if is_known || leg.direction != Direction::Initiator || connection.stray_host.is_some() {
+            return;
+        }
+        let user = address_of(account.user(), &fallback.domain);
+        if user.and_then(|user| connection.switch.get(&user)).is_some_and(|name| name.is_registered) {
+            connection.stray_host = Some(host);
+            connection.is_summary_due = true;
         }
     }
 
@@ -543,7 +590,8 @@ impl SwitchSession {
             let command = commands::users(&host).unwrap_or_else(|| commands::PING.to_owned());
             self.send(Purpose::Users(host), &command, now);
         } else if std::mem::take(&mut connection.is_summary_due) {
-            let warning = connection.warning.take().or_else(|| connection.omission.clone());
+            let stray = connection.stray_host.as_deref().map(calls_of_stray_host);
+            let warning = connection.warning.take().or_else(|| connection.omission.clone()).or(stray);
             self.outputs.push_back(SessionOutput::Listed {
                 extensions: connection.switch.registered().count(),
                 warning,
@@ -574,6 +622,14 @@ impl Connection {
         self.lists += 1;
         self.list_at = Some(now + if self.lists < EARLY_LISTS { LIST_SOON } else { LIST_EVERY });
         self.is_summary_due = true;
+    }
+
+    fn note_phone(&mut self, account: &Account) {
+        let host = account.host().to_ascii_lowercase();
+        self.stray_host.take_if(|stray| *stray == host);
+        if self.hosts_with_phones.len() < self.switch.max_entries() {
+            self.hosts_with_phones.insert(host);
+        }
     }
 
     fn count_mailboxes(&mut self, accounts: impl IntoIterator<Item = Account>) {
@@ -608,6 +664,12 @@ impl Connection {
         self.warning = Some(warning);
         self.is_summary_due = true;
     }
+}
+
+fn calls_of_stray_host(host: &str) -> String {
+    format!(
+        "the calls from {host} match no user, so they are not shown; if your phones use that name, set `host` to it"
+    )
 }
 
 /// Quotes only an error, because a list that cannot be read names callers.

@@ -176,6 +176,36 @@ fn a_new_domain_is_listed_on_the_same_connection() {
 }
 
 #[test]
+fn the_directory_gives_the_names_of_its_users() {
+    let mut pbx = Pbx::connected(settings());
+    pbx.session = SwitchSession::new(Arc::new(settings())).with_names();
+    pbx.session.set_hosts(hosts(&["acme.example"]), pbx.now);
+    let directory = "101|a|acme.example|b|c||Anna Berg|101\n102|a|acme.example|b|c||102|102\n103|a|acme.example|b|c||A|B|103\n";
+    pbx.answers.insert("api list_users domain acme.example", directory.into());
+
+    pbx.connect();
+
+    assert_eq!(["101", "102", "103"].map(|user| pbx.session.name_of(user)), ["Anna Berg", "", ""]);
+}
+
+#[test]
+fn a_host_without_phones_from_which_a_registered_user_calls_is_named() {
+    for (host, is_named) in [("phones.example", true), ("other.example", false), ("acme.example", false)] {
+        let mut pbx = Pbx::connected(settings());
+        pbx.session.set_hosts(hosts_with_fallback(&[]), pbx.now);
+        pbx.connect();
+
+        pbx.event(&json!({
+            "Event-Name": "CHANNEL_CALLSTATE", "Unique-ID": "a", "Channel-Call-State": "ACTIVE",
+            "Call-Direction": "inbound", "Channel-Presence-ID": format!("101@{host}"),
+        }));
+
+        let names_host = |output: &SessionOutput| matches!(output, SessionOutput::Listed { warning: Some(text), .. } if text.contains(host));
+        assert_eq!(pbx.outputs.iter().any(names_host), is_named, "{host}");
+    }
+}
+
+#[test]
 fn the_host_of_the_server_is_read_if_the_switch_lacks_the_domain() {
     let pbx = Pbx::named_after_address(hosts_with_fallback(&[]), &[(ACME_EXISTS, "false")]);
 

@@ -25,6 +25,7 @@ use tonic::{Code, Status};
 
 use super::unvouched;
 use crate::links::pbx_client::known_sender;
+use crate::links::requests::JobRequest;
 use crate::state::{OfficeApi, OfficeLink};
 use crate::tasks::barred_watchers::vouched_names;
 
@@ -68,8 +69,12 @@ impl PbxChecker {
         };
         let deadline = Instant::now() + CHECK_TIME;
         let check = RunningCheck { checker: self, link, api, pbx: &pbx, deadline };
-        let (of_sip, of_control, unvouched) =
-            tokio::join!(check.try_sip(), check.read_by_control(), check.unvouched_phones());
+        let (of_sip, of_control, unvouched, of_link) = tokio::join!(
+            check.try_sip(),
+            check.read_by_control(),
+            check.unvouched_phones(),
+            check.warning_of_link()
+        );
         let PbxAnswers { servers, options, register, subscribe, .. } = of_sip;
         let answers = PbxAnswers { servers, options, register, subscribe, ..of_control };
 
@@ -79,6 +84,8 @@ impl PbxChecker {
         let lines = answers.lines_for_endpoints().into_iter().chain(lines);
         let findings = findings
             .into_iter()
+            // After a failure or a warning of the new log-in, the older warning of the link would repeat it.
+            .chain(of_link.filter(|_| matches!(answers.control, Some(Ok(None)))))
             .chain(overridden_upstream(api, &pbx))
             .chain(unvouched)
             .chain(full_tenant(api, &pbx));
@@ -247,6 +254,24 @@ impl RunningCheck<'_> {
             Err(_) => {
                 Err("the PBX does not answer in time; check that its firewall admits the managers".to_owned())
             }
+        })
+    }
+
+    /// Returns the warning of the running link. That link has seen calls and changes, which a single log-in does not see.
+    async fn warning_of_link(&self) -> Option<CheckFinding> {
+        let RunningCheck { link, api, pbx, deadline, .. } = *self;
+        let domain = &pbx.settings.domain;
+        api.integrations
+            .entries()
+            .pbx(domain)
+            .filter(|running| running.has_control() && Arc::ptr_eq(running, pbx))?;
+        let health =
+            timeout_at(deadline, link.ask_jobs(api.home(), JobRequest::PbxHealth)).await.ok()?.ok()?;
+        let [_, control] = health.get(domain)?;
+        (control.up > 0 && !control.error.is_empty()).then(|| CheckFinding {
+            part: if pbx.has_ami() { "ami" } else { "event_socket" },
+            verdict: CheckVerdict::Warning,
+            text: format!("the last report of the running link: {}", control.error),
         })
     }
 
