@@ -3,6 +3,7 @@
 //! - <https://learn.microsoft.com/graph/api/cloudcommunications-getpresencesbyuserid>: the poll and its limit of ids
 //! - <https://learn.microsoft.com/graph/cloud-communications-manage-presence-state>: the merging of sessions, and the lag
 //! - <https://learn.microsoft.com/graph/api/presence-setpresence>: the pairs that an application may write
+//! - <https://learn.microsoft.com/graph/api/user-list>: the pages of users
 //! - <https://learn.microsoft.com/graph/throttling>: 429 with Retry-After
 //!
 //! The lag is counted in polls, so that tests do not depend on time.
@@ -37,6 +38,8 @@ pub struct MockGraphState {
     pub unavailable_writes: usize,
     /// The requests for presences, also refused ones.
     pub polls: usize,
+    /// The requests for single users and for pages of users.
+    pub lookups: usize,
     /// The principal name and the activity of each `setPresence`.
     pub written: Vec<(String, String)>,
     /// By object id.
@@ -60,6 +63,8 @@ struct User {
 
 const SECRET: &str = "hunter2";
 const MAX_IDS: usize = 650;
+/// Graph may return fewer users than `$top` asks for.
+const PAGE_SIZE: usize = 500;
 const IDLE: Presence = ("Available", "Available");
 const WRITABLE: [Presence; 5] = [
     IDLE,
@@ -178,7 +183,9 @@ impl MockGraphState {
                 }
                 self.presences(&request.json())
             }
+            ["v1.0", query] if query.starts_with("users?") => self.page_of_users(query),
             ["v1.0", "users", name] => {
+                self.lookups += 1;
                 match name.strip_suffix("%40contoso.test?$select=id").and_then(|name| self.ids.get(name)) {
                     Some(id) => (200, json!({ "id": id })),
                     None => error(404, "Request_ResourceNotFound"),
@@ -199,6 +206,21 @@ impl MockGraphState {
             return (401, json!({ "error": "invalid_client", "error_codes": [7_000_215] }));
         }
         (200, json!({ "token_type": "Bearer", "expires_in": 3599, "access_token": "token" }))
+    }
+
+    fn page_of_users(&mut self, query: &str) -> (u16, Value) {
+        self.lookups += 1;
+        let first: usize =
+            query.split_once("$skiptoken=").and_then(|(_, first)| first.parse().ok()).unwrap_or(0);
+        let users: Vec<_> = self.ids.iter().skip(first).take(PAGE_SIZE)
+            .map(|(name, id)| json!({ "id": id, "userPrincipalName": format!("{name}@contoso.test"), "mail": null }))
+            .collect();
+        let mut page = json!({ "value": users });
+        let next = first + PAGE_SIZE;
+        if next < self.ids.len() {
+            page["@odata.nextLink"] = format!("https://graph.test/v1.0/users?$skiptoken={next}").into();
+        }
+        (200, page)
     }
 
     fn presences(&mut self, request: &Value) -> (u16, Value) {

@@ -6,11 +6,13 @@ use std::time::Duration;
 
 use jiff::Timestamp as Date;
 use limits::GrowingPause;
+use placement::Slot;
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tracing::debug;
 
 use crate::deliveries::{Delivery, DeliveryResult, DeliveryRules, Description, OwnStates};
-use crate::graph::{Graph, TeamsReader};
+use crate::graph::{Graph, TeamsReader, WritePace};
 use crate::guard::{GuardedClient, normalized};
 use crate::http_service::HttpService;
 use crate::settings::{BadSettings, ConnectorSettings, ConnectorTarget, Flaw};
@@ -31,6 +33,8 @@ pub struct Connector {
     is_tenants: bool,
     client: GuardedClient,
     service: Arc<Service>,
+    /// Of the writes to Teams.
+    pace: Arc<WritePace>,
     descriptions: Option<watch::Sender<Description>>,
     pub(crate) clock: Arc<dyn Fn() -> Date + Send + Sync>,
 }
@@ -55,6 +59,7 @@ impl Connector {
             is_tenants: false,
             client,
             service: Arc::new(service),
+            pace: Arc::new(WritePace::new(Box::new(|| u32::from(Slot::COUNT)))),
             descriptions: None,
             clock: Arc::new(Date::now),
         })
@@ -68,6 +73,11 @@ impl Connector {
     /// Dates the requests by `clock`, not by this machine. Receivers refuse a webhook whose time is some minutes off.
     pub fn with_clock(self, clock: impl Fn() -> Date + Send + Sync + 'static) -> Connector {
         Connector { clock: Arc::new(clock), ..self }
+    }
+
+    /// Gives this clone the share of one group in the limit of Teams. `slots` returns the number of the group's slots.
+    pub fn with_slots(self, slots: Box<dyn Fn() -> u32 + Send + Sync>) -> Connector {
+        Connector { pace: Arc::new(WritePace::new(slots)), ..self }
     }
 
     pub fn name(&self) -> &str {
@@ -121,6 +131,10 @@ impl Connector {
     }
 
     pub(crate) async fn deliver(&self, delivery: &Delivery) -> DeliveryResult {
+        // Ask once for all requests of a delivery. Otherwise those for former addresses could use up each turn.
+        if let Some(wait) = self.pace.postponement(Instant::now()) {
+            return DeliveryResult::Postponed { wait };
+        }
         if self.service.names_users_by_email() {
             for last in delivery.state().last_states() {
                 match self.send(&Delivery::Send(last)).await {
@@ -139,7 +153,7 @@ impl Connector {
     async fn send(&self, delivery: &Delivery) -> DeliveryResult {
         let now = (self.clock)();
         match &*self.service {
-            Service::Graph(graph) => graph.deliver(delivery).await,
+            Service::Graph(graph) => graph.deliver(delivery, &self.pace).await,
             _ if matches!(delivery, Delivery::Withdraw(_)) => DeliveryResult::Delivered { renew: None },
             // By Standard Webhooks the status alone decides.
             Service::Webhook(webhook) => {

@@ -4,21 +4,25 @@
 //! in Teams outweighs all. So a session has the state of this server only, and is removed when it has none.
 //!
 //! The application needs three application permissions: `Presence.ReadWrite.All` to write, `Presence.Read.All`, which alone is
-//! documented for the poll, and `User.Read.All` to find users by their principal name or mail address.
+//! documented for the poll, and `User.Read.All` to list the users with their principal names and mail addresses.
 //!
 //! With `read` the connector also polls what its users do in Teams.
 //!
 //! | file | what | |
 //! |---|---|---|
 //! | `session` | the sessions that are written | pure |
+//! | `directory` | the object ids of users | pure |
+//! | `pace` | when a write may be sent | pure |
 //! | `presences` | the answer to a poll | pure |
 //! | `echoes` | which presence is only a session of this connector | pure |
 //! | `readings` | when users are polled, and which sources they must have | pure |
 //! | `reader` | the task that polls | |
 //! | `login` | the token | |
 
+mod directory;
 mod echoes;
 mod login;
+mod pace;
 mod presences;
 mod reader;
 mod readings;
@@ -27,6 +31,7 @@ mod session;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use directory::{Directory, DirectoryAnswer};
 pub use echoes::MAX_LAG as TEAMS_LAG;
 use echoes::{Activity, Echoes, Pair};
 use http_client::Bytes;
@@ -34,6 +39,7 @@ use http_client::header::{AUTHORIZATION, CONTENT_TYPE};
 use http_client::http::{Method, Request, StatusCode, Uri};
 use jiff::Timestamp as Date;
 use login::Login;
+pub use pace::WritePace;
 use parking_lot::Mutex;
 use placement::PresentityKey;
 use presence::call::CallPhase;
@@ -42,7 +48,6 @@ use presence::time::Timestamp;
 use presences::Presences;
 pub use reader::{GroupPeople, GroupPerson, ReadingGroup, ReadingHealth, TeamsReader};
 pub use readings::InheritedReading;
-use readings::Lookup;
 use serde_json::{Value, json};
 use session::Session;
 use tokio::time::Instant;
@@ -54,14 +59,14 @@ use crate::state::ReportedState;
 use crate::template::{NAMES, NO_EMAIL, Template, Values};
 use crate::{LIMITS, reply};
 
-/// Users whose object id is remembered. All are forgotten at the limit.
+/// The most users in `lasting`.
 const MAX_USERS: usize = 100_000;
 /// A user who was not found is looked up again after this time.
 const UNKNOWN: Duration = Duration::from_secs(600);
 const PERMISSIONS: &str = "the application needs Presence.ReadWrite.All and User.Read.All, and Presence.Read.All for `read`, with an administrator's consent";
 /// Characters of an error code that a message contains.
 const MAX_CODE: usize = 64;
-/// A presence also has the user's status message and automatic reply, so the limit leaves 6 KiB for each.
+/// A presence also has the user's status message and automatic reply, so the limit leaves 6 KiB for each. A page of users is shorter.
 const POLL_LIMITS: RequestLimits = RequestLimits { timeout: Duration::from_secs(10), body: 4 << 20 };
 /// A session that is withheld during an activity in Teams is tried again after this time. The end of the activity causes a delivery
 /// too, but only if it changes the user's source.
@@ -78,20 +83,15 @@ pub struct Graph {
     /// "away" of an idle Teams client.
     renews_available: bool,
     expiration: Duration,
-    users: Mutex<BTreeMap<String, User>>,
+    directory: Mutex<Directory>,
+    /// Held during the request for a page, because the writers and the readers of all groups share one list.
+    page_request: tokio::sync::Mutex<()>,
     /// Whether the connector also reads. Otherwise `echoes` stays empty.
     pub reads: bool,
     echoes: Mutex<Echoes>,
     /// The last accepted session of each object id, if the connector reads and the session is not renewed. Each change in Teams causes a
     /// delivery, whose request would repeat that session and use up the limit that the polls need.
     lasting: Mutex<BTreeMap<String, Session>>,
-}
-
-#[derive(Clone)]
-enum User {
-    /// The object id: `presence` accepts no principal name.
-    Known(String),
-    UnknownUntil(Instant),
 }
 
 impl Graph {
@@ -129,7 +129,8 @@ impl Graph {
             shown,
             renews_available: !settings.statuses.is_empty(),
             expiration: Duration::from_secs(60 * minutes),
-            users: Mutex::default(),
+            directory: Mutex::default(),
+            page_request: tokio::sync::Mutex::new(()),
             reads: settings.read,
             echoes: Mutex::default(),
             lasting: Mutex::default(),
@@ -140,11 +141,15 @@ impl Graph {
         self.user.has("email")
     }
 
-    pub async fn deliver(&self, delivery: &Delivery) -> DeliveryResult {
-        self.try_deliver(delivery).await.unwrap_or_else(|failure| failure)
+    pub async fn deliver(&self, delivery: &Delivery, pace: &WritePace) -> DeliveryResult {
+        self.try_deliver(delivery, pace).await.unwrap_or_else(|failure| failure)
     }
 
-    async fn try_deliver(&self, delivery: &Delivery) -> Result<DeliveryResult, DeliveryResult> {
+    async fn try_deliver(
+        &self,
+        delivery: &Delivery,
+        pace: &WritePace,
+    ) -> Result<DeliveryResult, DeliveryResult> {
         let state = delivery.state();
         let session = match delivery {
             Delivery::Send(state) => self.session(state),
@@ -192,6 +197,7 @@ impl Graph {
             Session::None => ("clearPresence", json!({ "sessionId": self.application })),
         };
         let path = format!("/users/{id}/presence/{action}");
+        pace.count_write(Instant::now());
         let reply = self.send(Method::POST, &path, Some(&body), LIMITS).await?;
         // After any other error of the server the session may have been set.
         let is_refused = reply.status.is_client_error() || reply.status == StatusCode::SERVICE_UNAVAILABLE;
@@ -204,7 +210,7 @@ impl Graph {
             (StatusCode::NOT_FOUND, Session::None) => {}
             // The id may be that of a deleted user; the repeat looks it up again.
             (StatusCode::NOT_FOUND, Session::Set { .. }) => {
-                self.users.lock().remove(&user);
+                self.directory.lock().remove(&user);
                 return Err(result(&reply));
             }
             (StatusCode::BAD_REQUEST, _) => {
@@ -260,7 +266,6 @@ impl Graph {
     async fn presences(&self, ids: Vec<&str>) -> Result<Presences, DeliveryResult> {
         let path = "/communications/getPresencesByUserId";
         let reply = self.send(Method::POST, path, Some(&json!({ "ids": ids })), POLL_LIMITS).await?;
-        let refused = |reason: String| DeliveryResult::Refused { reason, retry_after: None };
         match reply.status {
             status if status.is_success() => {
                 let body = reply.body.map_err(|failure| refused(failure.to_string()))?;
@@ -290,70 +295,73 @@ impl Graph {
         echoes.read(id, shown, now).map(Activity::status)
     }
 
-    /// Returns the object id of a user. A first lookup shares that of the writes, which halves the requests after a start.
-    async fn look_up(&self, lookup: &Lookup) -> Result<Option<String>, DeliveryResult> {
-        if lookup.is_repeat {
-            self.users.lock().remove(&lookup.name);
-        }
-        self.object_id(&lookup.name).await
-    }
-
     /// Returns the object id of a user in lower case; `None` if there is none.
     async fn object_id(&self, user: &str) -> Result<Option<String>, DeliveryResult> {
+        if let DirectoryAnswer::Id(id) = self.find(user, false) {
+            return Ok(id);
+        }
+        let allows_single_lookup = self.directory.lock().allows_single_lookup();
+        if allows_single_lookup {
+            self.look_up_principal(user).await?;
+        }
+        loop {
+            if let DirectoryAnswer::Id(id) = self.find(user, false) {
+                return Ok(id);
+            }
+            self.list_next_page().await?;
+        }
+    }
+
+    /// See [`Directory::find`].
+    fn find(&self, user: &str, is_doubted: bool) -> DirectoryAnswer {
         if is_object_id(user) {
-            return Ok(Some(user.to_ascii_lowercase()));
+            return DirectoryAnswer::Id(Some(user.to_ascii_lowercase()));
         }
         // Each principal name has a domain. Without it `..` would lead to another resource.
         if !user.contains('@') {
-            return Ok(None);
+            return DirectoryAnswer::Id(None);
         }
-        match self.users.lock().get(user) {
-            Some(User::Known(id)) => return Ok(Some(id.clone())),
-            Some(User::UnknownUntil(until)) if Instant::now() < *until => return Ok(None),
-            _ => {}
-        }
-        let mut id = self.id_of_principal(user).await?;
-        if id.is_none() && self.names_users_by_email() {
-            id = self.id_of_mail_address(user).await?;
-        }
-        let found = id.clone().map_or_else(|| User::UnknownUntil(Instant::now() + UNKNOWN), User::Known);
-        let mut users = self.users.lock();
-        if users.len() >= MAX_USERS {
-            users.clear();
-        }
-        users.insert(user.to_owned(), found);
-        Ok(id)
+        self.directory.lock().find(user, is_doubted, Instant::now())
     }
 
-    async fn id_of_principal(&self, name: &str) -> Result<Option<String>, DeliveryResult> {
+    /// Adds the user with this principal name to the directory, if there is one.
+    async fn look_up_principal(&self, name: &str) -> Result<(), DeliveryResult> {
         let mut path = "/users/".to_owned();
         settings::percent_encode(name, &mut path);
         path.push_str("?$select=id");
-        self.read_directory(&path).await?.as_ref().map(id_of).transpose()
-    }
-
-    /// In many companies the principal name is an account name such as `u1234@corp.example`, and differs from the mail address.
-    async fn id_of_mail_address(&self, address: &str) -> Result<Option<String>, DeliveryResult> {
-        let mut path = "/users?$select=id&$filter=".to_owned();
-        // OData writes a quote inside a text twice.
-        settings::percent_encode(&format!("mail eq '{}'", address.replace('\'', "''")), &mut path);
-        let Some(answer) = self.read_directory(&path).await? else { return Ok(None) };
-        // Two accounts can have one mail address, and the wrong one would show the calls of another person.
-        match answer["value"].as_array().map(Vec::as_slice) {
-            Some([user]) => id_of(user).map(Some),
-            _ => Ok(None),
-        }
-    }
-
-    /// Returns `None` if there is no such resource.
-    async fn read_directory(&self, path: &str) -> Result<Option<Value>, DeliveryResult> {
-        let reply = self.send(Method::GET, path, None, LIMITS).await?;
+        let reply = self.send(Method::GET, &path, None, LIMITS).await?;
         match reply.status {
-            status if status.is_success() => json(&reply).map(Some).ok_or_else(no_object_id),
+            status if status.is_success() => {
+                let user = json(&reply).unwrap_or_default();
+                self.directory.lock().add_principal(name, user["id"].as_str().unwrap_or_default());
+                Ok(())
+            }
             // 400: the text cannot be a name.
-            StatusCode::NOT_FOUND | StatusCode::BAD_REQUEST => Ok(None),
+            StatusCode::NOT_FOUND | StatusCode::BAD_REQUEST => Ok(()),
             _ => Err(result(&reply)),
         }
+    }
+
+    /// Adds a page to the list of users, unless another task has just completed that list.
+    async fn list_next_page(&self) -> Result<(), DeliveryResult> {
+        let _only_request = self.page_request.lock().await;
+        let next_page = self.directory.lock().next_page(Instant::now());
+        let Some(path) = next_page else { return Ok(()) };
+        let failure = match self.send(Method::GET, &path, None, POLL_LIMITS).await {
+            Ok(reply) if reply.status.is_success() => {
+                let body = reply.body.map_err(|failure| refused(failure.to_string()))?;
+                let added =
+                    self.directory.lock().add_page(&body, self.names_users_by_email(), Instant::now());
+                return added.map_err(|bad| refused(bad.to_string()));
+            }
+            Ok(reply) => result(&reply),
+            Err(failure) => failure,
+        };
+        // After throttling the list goes on. A long list that began again each time might never end.
+        if !matches!(failure, DeliveryResult::Unavailable { .. }) {
+            self.directory.lock().drop_listing();
+        }
+        Err(failure)
     }
 
     /// Sends a request with the present token, and once more with the next one if the token is refused.
@@ -364,10 +372,13 @@ impl Graph {
         body: Option<&Value>,
         limits: RequestLimits,
     ) -> Result<Reply, DeliveryResult> {
-        let uri: Uri = format!("{}{path}", self.url).parse().expect("the path is encoded");
-        let mut refused = None;
+        // The path of a further page comes from Graph.
+        let uri: Uri = format!("{}{path}", self.url)
+            .parse()
+            .map_err(|_| refused("the link to the next page is no URL".into()))?;
+        let mut refused_token = None;
         loop {
-            let token = self.login.token(refused.as_ref()).await?;
+            let token = self.login.token(refused_token.as_ref()).await?;
             let request = Request::builder()
                 .method(method.clone())
                 .uri(uri.clone())
@@ -376,21 +387,16 @@ impl Graph {
                 .body(Bytes::from(body.map(Value::to_string).unwrap_or_default()))
                 .expect("each part is valid");
             let reply = self.client.send(request, limits).await?;
-            if reply.status != StatusCode::UNAUTHORIZED || refused.is_some() {
+            if reply.status != StatusCode::UNAUTHORIZED || refused_token.is_some() {
                 return Ok(reply);
             }
-            refused = Some(token);
+            refused_token = Some(token);
         }
     }
 }
 
-fn id_of(user: &Value) -> Result<String, DeliveryResult> {
-    let id = user["id"].as_str().filter(|id| is_object_id(id));
-    id.map(str::to_ascii_lowercase).ok_or_else(no_object_id)
-}
-
-fn no_object_id() -> DeliveryResult {
-    DeliveryResult::Refused { reason: "the user's record has no object id".into(), retry_after: None }
+fn refused(reason: String) -> DeliveryResult {
+    DeliveryResult::Refused { reason, retry_after: None }
 }
 
 fn result(reply: &Reply) -> DeliveryResult {
@@ -411,7 +417,7 @@ fn code(reply: &Reply) -> Option<String> {
     json(reply)?["error"]["code"].as_str().map(printable)
 }
 
-/// Returns `None` for a long body, which only a poll reads: its values could take many times its size.
+/// Returns `None` for a long body, which only a poll or a list reads: its values could take many times its size.
 fn json(reply: &Reply) -> Option<Value> {
     let body = reply.body.as_ref().ok().filter(|body| body.len() <= LIMITS.body)?;
     serde_json::from_slice(body).ok()

@@ -9,12 +9,13 @@ use placement::PresentityKey;
 use presence::status::Status;
 use presence::time::Timestamp;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep_until, timeout_at};
-use tracing::{debug, info, warn};
+use tokio::time::{Instant, sleep_until};
+use tracing::{info, warn};
 
 use super::Graph;
+use super::directory::DirectoryAnswer;
 use super::presences::Presences;
-use super::readings::{Backoff, Change, InheritedReading, LIFETIME, Lookup, Readings};
+use super::readings::{Backoff, Change, InheritedReading, LIFETIME, Readings};
 use crate::deliveries::DeliveryResult;
 use crate::lease::with_lease;
 
@@ -25,7 +26,7 @@ const MIN_LOOKUP_TIME: Duration = Duration::from_secs(2);
 
 /// Reads Teams for one group. [`crate::Connector::reader`] makes it.
 ///
-/// A round asks for the presences of all users, stores what has changed, and spends the time until the next round on looking up
+/// A round asks for the presences of all users, stores what has changed, and spends the time until the next round on the list of
 /// object ids.
 pub struct TeamsReader {
     pub(crate) connector: String,
@@ -118,10 +119,7 @@ impl Rounds<'_> {
             self.end_silent().await;
 
             let next_round = start + self.readings.interval();
-            let lookups_end = next_round.max(Instant::now() + MIN_LOOKUP_TIME);
-            if timeout_at(lookups_end, self.look_up()).await.is_err() {
-                debug!(connector = self.reader.connector, "The lookups of users go on after the next round");
-            }
+            self.look_up(next_round.max(Instant::now() + MIN_LOOKUP_TIME)).await;
             self.publish(health, has_answer);
             sleep_until(next_round).await;
         }
@@ -228,36 +226,32 @@ impl Rounds<'_> {
         }
     }
 
-    async fn look_up(&mut self) {
-        let now = Instant::now();
-        if !self.lookups.allows(now) {
-            return;
-        }
-        let TeamsReader { graph, connections, .. } = self.reader;
-        let due = self.readings.due_lookups(now);
-        if due.is_empty() {
-            self.lookups = Backoff::default();
-        }
-        let ask = |lookup: Lookup| async move { (graph.look_up(&lookup).await, lookup.user) };
-        let mut answers = stream::iter(due).map(ask).buffer_unordered(*connections);
-        // A refusal may concern one user, who must not hold up the others. A missing permission refuses all, so the attempts are limited.
-        let mut refusals = 0;
-        while let Some((answer, user)) = answers.next().await {
-            match answer {
-                Ok(id) => {
-                    self.readings.set_id(&user, id, Instant::now());
-                    if refusals == 0 {
-                        self.lookups = Backoff::default();
-                    }
+    /// Gives the users their object ids. No request begins after `end`, so that a long list does not hold up the polls.
+    async fn look_up(&mut self, end: Instant) {
+        let graph = &*self.reader.graph;
+        let mut due = self.readings.due_lookups(Instant::now());
+        loop {
+            due.retain(|lookup| match graph.find(&lookup.name, lookup.is_repeat) {
+                DirectoryAnswer::Id(id) => {
+                    self.readings.set_id(&lookup.user, id, Instant::now());
+                    false
                 }
-                Err(failure) => {
-                    refusals += 1;
-                    if note_failure(&mut self.lookups, failure) == Scope::AllRequests
-                        || refusals > *connections
-                    {
-                        return;
-                    }
+                DirectoryAnswer::NeedsList => true,
+            });
+            let Some(first) = due.first() else {
+                self.lookups = Backoff::default();
+                return;
+            };
+            while graph.find(&first.name, first.is_repeat) == DirectoryAnswer::NeedsList {
+                let now = Instant::now();
+                if end <= now || !self.lookups.allows(now) {
+                    return;
                 }
+                if let Err(failure) = graph.list_next_page().await {
+                    note_failure(&mut self.lookups, failure);
+                    return;
+                }
+                self.lookups = Backoff::default();
             }
         }
     }

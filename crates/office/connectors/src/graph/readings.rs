@@ -14,8 +14,8 @@ use super::UNKNOWN;
 pub const MAX_IDS: usize = 650;
 /// Leaves 2 s for the answer and the log, so that a lamp follows within 5 s.
 const INTERVAL: Duration = Duration::from_secs(3);
-/// Graph allows an application 1,500 requests in 30 s for each tenant. All groups together poll with two thirds of that, and leave the
-/// rest to the writes.
+/// Graph allows an application 1,500 requests in 30 s for each tenant. All groups together poll with at most two thirds of
+/// that, so that some writes always pass.
 const TIME_PER_REQUEST: Duration = Duration::from_millis(30);
 /// A source is removed when Graph has said nothing about its user for this time. That outlasts a period of throttling.
 const SILENCE: Duration = Duration::from_secs(60);
@@ -125,12 +125,11 @@ impl Readings {
         }
     }
 
-    /// Returns the users whose object id must be looked up. Lit lamps come first, because they would go dark after
-    /// [`SILENCE`], and new users before repeats.
+    /// Returns the users whose object id must be looked up.
     pub fn due_lookups(&self, now: Instant) -> Vec<Lookup> {
-        let mut due: Vec<_> = self.users.iter().filter(|(_, user)| user.needs_lookup(now)).collect();
-        due.sort_by_key(|(_, user)| (user.looked_up_at.is_some(), user.read.is_none()));
-        due.into_iter()
+        self.users
+            .iter()
+            .filter(|(_, user)| user.needs_lookup(now))
             .filter_map(|(key, user)| {
                 Some(Lookup {
                     user: key.clone(),
@@ -228,9 +227,7 @@ impl Readings {
     pub fn passed_over(&self) -> Vec<String> {
         let mut lines = Vec::new();
         if self.users.values().any(|user| user.name.is_some() && user.looked_up_at.is_none()) {
-            lines.push(
-                "reading: some people are not looked up yet; more `connections` make that faster".to_owned(),
-            );
+            lines.push("reading: some people wait for the list of users from Microsoft Graph".to_owned());
         }
         if self.users.values().any(|user| user.is_unknown) {
             lines.push("reading: Microsoft Graph has no presence of some people; check `user`, and their mail addresses".to_owned());

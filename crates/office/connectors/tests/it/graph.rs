@@ -2,6 +2,7 @@
 //!
 //! - <https://learn.microsoft.com/graph/auth-v2-service>
 //! - <https://learn.microsoft.com/graph/api/user-get>
+//! - <https://learn.microsoft.com/graph/api/user-list>
 //! - <https://learn.microsoft.com/graph/api/presence-setpresence>
 //! - <https://learn.microsoft.com/graph/api/presence-clearpresence>
 //! - <https://learn.microsoft.com/graph/throttling>
@@ -68,6 +69,14 @@ async fn find(server: &mut Server, user: &str, id: &str) {
     request.answer_with(200, &[], json!({ "@odata.context": "...", "id": id }));
 }
 
+/// Answers that the user is no principal name, and returns the request for the list of users that follows.
+async fn list_request(server: &mut Server) -> Received {
+    server.next().await.answer_with(404, &[], error("Request_ResourceNotFound"));
+    let request = server.next().await;
+    assert_eq!(request.line, "GET /v1.0/users?$select=id,userPrincipalName,mail&$top=999");
+    request
+}
+
 /// Returns the next request, which must have this token.
 async fn action(server: &mut Server, token: &str, id: &str, action: &str) -> Received {
     let request = server.next().await;
@@ -129,10 +138,11 @@ async fn there_is_one_login_for_all_requests() {
 
     log_in(&mut server, "t1", 3599).await;
 
+    let mut unanswered = Vec::new();
     for _ in 0..4 {
         let request = server.next().await;
         assert!(request.line.starts_with("GET /v1.0/users/"), "{}", request.line);
-        request.answer_with(404, &[], error("Request_ResourceNotFound"));
+        unanswered.push(request);
     }
     connector.stop().await;
 }
@@ -143,12 +153,12 @@ async fn an_unknown_user_is_not_looked_up_again_at_once() {
     let connector = graph(&server, "connections = 1");
     connector.send(state("alice", Status::Away, 1)).await;
     log_in(&mut server, "t1", 3599).await;
-    server.next().await.answer_with(404, &[], error("Request_ResourceNotFound"));
+    let users = json!({ "value": [{ "id": BOB, "userPrincipalName": "bob@contoso.test" }] });
+    list_request(&mut server).await.answer_with(200, &[], users);
 
     connector.send(state("alice", Status::Available, 2)).await;
     connector.send(state("bob", Status::Away, 3)).await;
 
-    find(&mut server, "bob", BOB).await;
     action(&mut server, "t1", BOB, "setPresence").await.answer(200);
     connector.stop().await;
 }
@@ -163,14 +173,18 @@ async fn a_mail_address_that_is_no_principal_name_finds_its_user_unless_two_user
     }
     log_in(&mut server, "t1", 3599).await;
 
-    for (user, found) in [("alice", json!([{ "id": ALICE }, { "id": BOB }])), ("bob", json!([{ "id": BOB }]))]
-    {
-        server.next().await.answer_with(404, &[], error("Request_ResourceNotFound"));
-        let request = server.next().await;
-        let filter = format!("mail%20eq%20%27o%27%27{user}%40contoso.test%27");
-        assert_eq!(request.line, format!("GET /v1.0/users?$select=id&$filter={filter}"));
-        request.answer_with(200, &[], json!({ "value": found }));
-    }
+    let first = json!({
+        "value": [{ "id": ALICE, "mail": "o'alice@contoso.test" }, { "id": BOB, "mail": "O'Bob@contoso.test" }],
+        "@odata.nextLink": "https://graph.test/v1.0/users?$skiptoken=2",
+    });
+    list_request(&mut server).await.answer_with(200, &[], first);
+    let request = server.next().await;
+    assert_eq!(request.line, "GET /v1.0/users?$skiptoken=2");
+    request.answer_with(
+        200,
+        &[],
+        json!({ "value": [{ "id": APPLICATION, "mail": "o'alice@contoso.test" }] }),
+    );
 
     action(&mut server, "t1", BOB, "setPresence").await.answer(200);
     connector.stop().await;

@@ -254,6 +254,7 @@ async fn more_users_than_fit_into_one_request_are_all_read_and_a_failing_request
     }
 
     assert_eq!(leader.stored().len(), names.len());
+    assert_eq!(leader.graph.state().lookups, 2, "one request for each page of users");
     assert!(!leader.health.borrow().is_failing);
 
     // In the order of their names "0" is in the first request, and "99" in the second.

@@ -180,7 +180,8 @@ impl Running {
         let clocks = group.clone();
         let clock = move || Timestamp(clocks.wall_time()).date();
         let has_lease = move || group.leads_with_lease(term);
-        let connector = connector.with_descriptions(descriptions).with_clock(clock);
+        let connector =
+            connector.with_descriptions(descriptions).with_clock(clock).with_slots(teams.slot_count());
         let is_teams = connector.is_teams();
         let reading = teams.start(&connector, term);
         runtime::spawn(connectors::run(connector, received, has_lease, stop.clone()));

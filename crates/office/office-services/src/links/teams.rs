@@ -93,6 +93,13 @@ impl TeamsLink {
         self.slots.send_replace(slots.clone());
     }
 
+    /// Returns a function that counts the group's present slots.
+    pub fn slot_count(&self) -> Box<dyn Fn() -> u32 + Send + Sync> {
+        let id = self.group.id();
+        let slots = self.slots.subscribe();
+        Box::new(move || slots.borrow().slots_of(id).count() as u32)
+    }
+
     /// Call it regularly, also at a follower.
     pub fn sample_log(&mut self) {
         if self.samples.back().is_none_or(|(at, _)| at.elapsed() >= SAMPLE_INTERVAL) {
