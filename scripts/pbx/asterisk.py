@@ -16,7 +16,7 @@ MODULES = [
     *(f"res_pjsip_{name}_body_generator" for name in ("dialog_info", "pidf", "mwi")),
     *(f"app_{name}" for name in ("dial", "stack", "exec", "voicemail", "directed_pickup")),
     *(f"func_{name}" for name in ("callerid", "devstate", "presencestate", "logic", "curl", "json", "uri", "strings", "cut")),
-    *("func_pjsip_endpoint", "func_channel", "app_read", "app_playback", "res_pjsip_dtmf_info"),
+    *("func_pjsip_endpoint", "func_channel", "func_db", "func_dialplan", "app_read", "app_playback", "res_pjsip_dtmf_info"),
 ]
 
 DIALPLAN = """

@@ -16,7 +16,7 @@ def freepbx_asks() -> None:
     cluster = Cluster()
     token = cluster.api("POST", "/v1/tokens", {"name": "pbx", "role": "pbx", "scope": DOMAIN})["token"]
     decision = snippet("asterisk-decision").replace("the-token-of-acme", token)
-    Asterisk("front", is_freepbx=True, dialplan=snippet("freepbx-early") + decision)
+    pbx = Asterisk("front", is_freepbx=True, dialplan=snippet("freepbx-early") + decision)
     caller, called, target = register(DOMAIN)
     lamp = DeskPhone("100", PBX).watch(target.user)
     switched_off = Handset("105", PBX)
@@ -26,6 +26,14 @@ def freepbx_asks() -> None:
     accept(caller, target)
     check("a call for a user whose phone is off is forwarded, and the pattern hides no hint", lamp.is_lit, lamp)
     end_calls(caller, target)
+    # This dialplan has no voicemail for do not disturb, so a call that is left to the PBX rings.
+    pbx.cli(f"database put DND {called.user} YES")
+    cluster.choose(called.user, "dnd")
+    await_decision(cluster, called, "refuse")
+    connect(caller, called)
+    report("ok", "a call during FreePBX's own do not disturb is left to FreePBX")
+    end_calls(caller, called)
+    pbx.cli(f"database del DND {called.user}")
     decisions(cluster, caller, called, target)
 
 

@@ -65,6 +65,14 @@ impl CallRules {
         Some(reasons::quiet_idle(&to).and(remedy))
     }
 
+    /// Describes a forward without an answer that has the default delay, which is longer than FreePBX lets a phone ring. A stated delay
+    /// may fit another ring time, so it gets no warning.
+    pub fn late_forward(&self) -> Option<Reason> {
+        let mut unanswered = self.document.forward.all().flat_map(|forwarding| &forwarding.no_answer);
+        let Forward { to, .. } = unanswered.find(|forward| forward.after.is_none())?;
+        Some(reasons::voicemail_first(&to))
+    }
+
     fn idle_statuses(&self) -> Vec<Reason> {
         let (do_not_disturb, forward) = (&self.document.do_not_disturb, &self.document.forward);
         let always_refuses = is_always(do_not_disturb.condition());
@@ -149,6 +157,18 @@ fn times_without_days(hours: &[Hours]) -> Option<(String, String)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_default_delay_is_reported_as_too_late_for_freepbx() {
+        let late = |forward: &str| {
+            let document = format!(r#"{{"forward": {{"default": {forward}}}}}"#);
+            CallRules::parse_for(document.as_bytes(), &["a@x"]).unwrap().late_forward()
+        };
+
+        assert!(late(r#"{"no_answer": "201"}"#).unwrap().to_string().contains("to 201 waits 20 seconds"));
+        assert!(late(r#"{"no_answer": {"to": "201", "after": 25}}"#).is_none());
+        assert!(late(r#"{"busy": "201"}"#).is_none());
+    }
 
     #[test]
     fn a_forward_that_never_applies_is_named() {

@@ -100,6 +100,7 @@ clauses! {
         write_zone() = "write a name of the IANA database, as Europe/Vienna";
         summer_time(zone, city) = "the time zone {zone} has no summer time; write a city, such as {city}";
         shadowed(target) = "the forward to {target} follows one without hours, which applies first; one call has one target, so it has no effect while that one is there";
+        voicemail_first(target) = "the forward to {target} waits 20 seconds, and FreePBX's voicemail answers after 15 by default; set the seconds to ring below those of the PBX";
         office_idle() = "the status available has forwards of its own, so the default forward by hours does not apply in it";
         hours_over(hours) = "the hours \"{hours}\" are over, or are all in `except`";
         quiet_idle(target) = "do not disturb refuses calls and does not send them to {target}";

@@ -46,6 +46,15 @@ impl PbxApi {
         Ok(found)
     }
 
+    /// Returns whether the dispatchers relay the calls of a domain to an Asterisk; false while no manager answers.
+    pub async fn is_asterisk_upstream(&self, domain: &str) -> bool {
+        let rights = v1::ConnectorRights { is_operator: true, domains: Vec::new() };
+        let request =
+            v1::ListPbxsRequest { rights: Some(rights), domain: domain.to_owned(), wants_unvouched: false };
+        let found = self.managers.read::<op::ListPbxs>(request).await;
+        found.is_ok_and(|found| found.pbxs.iter().any(|pbx| pbx.is_upstream && pbx.kind == "asterisk"))
+    }
+
     pub async fn set(
         &self,
         caller: &Caller,

@@ -75,6 +75,11 @@ pub async fn warning(service: &ApiService, user: &PresentityKey, rules: &CallRul
     reasons.extend(rules.forbidden_part(&limits));
     reasons.extend(service.people.suspended_forwards(user, rules).await);
     reasons.extend(ignored(service, user).await);
+    if let Some(late) = rules.late_forward()
+        && service.pbxs.is_asterisk_upstream(user.domain()).await
+    {
+        reasons.push(late);
+    }
     let named = rules.addresses();
     let unknown =
         accounts::warning(service, user.domain(), [user.clone()].into_iter().chain(named).collect());
