@@ -2,6 +2,7 @@
 
 mod allowance;
 mod endpoints;
+mod features;
 mod lines;
 #[cfg(test)]
 mod tests;
@@ -10,7 +11,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 
-use control_link::AmiEndpoint;
+use control_link::{AmiEndpoint, AmiFeatures};
 use proxy::upstream::locate::Destination;
 use sip::remote::{RemoteServer, SOURCE};
 use sip::{Message, Name, PbxKind};
@@ -34,6 +35,8 @@ pub struct PbxAnswers {
     pub control_addresses: Vec<IpAddr>,
     /// The switch has listed neither a user nor a phone in the entry's domain.
     pub has_no_users: bool,
+    /// Of an Asterisk that has accepted the log-in, and has answered in time.
+    pub features: Option<AmiFeatures>,
     /// Of an upstream with AMI, by name.
     pub endpoints: Option<Result<BTreeMap<String, AmiEndpoint>, String>>,
     /// The addresses from which the phones of these endpoints have registered through a dispatcher.
@@ -109,6 +112,9 @@ impl PbxAnswers {
         add("user", self.of_account(pbx));
         if let Some(part) = self.control_part(pbx) {
             add(part, self.of_control_link(pbx));
+        }
+        if let (Some(ami), Some(found)) = (&pbx.settings.ami, &self.features) {
+            all.extend(features::findings(ami, found));
         }
         all
     }

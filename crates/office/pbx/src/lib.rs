@@ -29,7 +29,8 @@ mod values;
 
 pub use checked::CheckedPbx;
 pub use connection::{
-    CallOrder, ControlEvent, ControlFailure, ControlTask, list_endpoints, list_extensions, try_control,
+    CallOrder, ControlEvent, ControlFailure, ControlTask, list_endpoints, list_extensions, list_features,
+    try_control,
 };
 pub use domains::{HostIndex, assign_domains};
 pub use login_budget::{LoginBudget, LoginTurn};

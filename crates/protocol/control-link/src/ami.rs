@@ -24,7 +24,7 @@ mod session;
 
 pub use endpoints::AmiEndpoint;
 pub use lamps::LampSettings;
-pub use listing::{AmiListing, ListedExtensions};
+pub use listing::{AmiFeatures, AmiListing, ListedExtensions};
 pub use queues::QueueSettings;
 pub use session::AmiSession;
 use sip::digest::ClientAccount;

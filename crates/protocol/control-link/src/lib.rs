@@ -18,7 +18,8 @@ mod session;
 mod wishes;
 
 pub use ami::{
-    AmiEndpoint, AmiListing, AmiSession, AmiSessionSettings, LampSettings, ListedExtensions, QueueSettings,
+    AmiEndpoint, AmiFeatures, AmiListing, AmiSession, AmiSessionSettings, LampSettings, ListedExtensions,
+    QueueSettings,
 };
 pub use calls::{CallKind, CallRefusal, CallSettings, Numbers};
 pub use event_socket::{SwitchSession, SwitchSettings};

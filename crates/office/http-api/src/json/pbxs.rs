@@ -98,6 +98,9 @@ pub struct PbxCheck {
     pub kind: Option<String>,
     pub findings: Vec<PbxFinding>,
     pub lines: Vec<PbxLines>,
+    /// The numbers of Asterisk's parking slots.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub parking_slots: Vec<String>,
 }
 
 /// What a check has found about one part of a PBX.
@@ -224,7 +227,7 @@ impl From<v1::PbxList> for Pbxs {
 }
 
 impl From<v1::PbxCheck> for PbxCheck {
-    fn from(v1::PbxCheck { domain, kind, findings, lines }: v1::PbxCheck) -> PbxCheck {
+    fn from(v1::PbxCheck { domain, kind, findings, lines, parking_slots }: v1::PbxCheck) -> PbxCheck {
         let finding =
             |v1::PbxFinding { part, verdict, text }| PbxFinding { part, verdict: verdict.into(), text };
         PbxCheck {
@@ -232,6 +235,7 @@ impl From<v1::PbxCheck> for PbxCheck {
             kind: Some(kind).filter(|kind| !kind.is_empty()),
             findings: findings.into_iter().map(finding).collect(),
             lines: lines.into_iter().map(|v1::PbxLines { place, text }| PbxLines { place, text }).collect(),
+            parking_slots,
         }
     }
 }

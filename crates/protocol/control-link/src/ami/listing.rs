@@ -1,6 +1,7 @@
-//! Lists the extensions of a PBX that have phones, with the names in their caller ids or the settings of their endpoints. It uses a connection of its own.
+//! Lists the extensions of a PBX that have phones: with their names and mail addresses, with the settings of their endpoints, or with what
+//! the features of an entry need. It uses a connection of its own.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use super::AmiSessionSettings;
@@ -24,6 +25,7 @@ pub struct AmiListing {
     listed: ListedExtensions,
     /// `None` if the names are read.
     endpoints: Option<EndpointReading>,
+    reads_features: bool,
     output: Vec<Action>,
 }
 
@@ -31,10 +33,27 @@ pub struct AmiListing {
 pub struct ListedExtensions {
     /// By extension. A name is empty if the PBX has none.
     pub names: BTreeMap<String, String>,
+    /// By extension: where its mailbox sends voicemail. The text may be no mail address.
+    pub mail_addresses: BTreeMap<String, String>,
+    /// Complete only from [`AmiListing::with_features`].
+    pub features: AmiFeatures,
     /// By the name with which a phone logs in; only from [`AmiListing::with_endpoints`].
     pub endpoints: BTreeMap<String, AmiEndpoint>,
     /// What was left out, and why.
     pub warnings: Vec<String>,
+}
+
+/// What a PBX has for the optional features of an entry. `None` is not known.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct AmiFeatures {
+    pub parking_slots: BTreeSet<String>,
+    /// A hint has the device of do not disturb.
+    pub has_dnd_device: bool,
+    /// The actions of the features that the user may send.
+    pub allowed_actions: Option<Vec<&'static str>>,
+    /// Whether the dialplan has the context of calls, and in that context the prefix of pickup.
+    pub has_context: Option<bool>,
+    pub has_pickup: Option<bool>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -43,11 +62,17 @@ enum Step {
     Challenge,
     Login,
     Hints,
+    Mailboxes,
     Name(String),
     Endpoints,
+    Rights,
+    Context,
+    Pickup,
 }
 
 const MAX_TEXT: usize = 128;
+const MAX_PARKING_SLOTS: usize = 100;
+const FEATURE_ACTIONS: [&str; 5] = ["Originate", "Setvar", "DBPut", "QueueStatus", "QueuePause"];
 const MAX_PHONES: usize = 32;
 /// The extensions that a warning names.
 const MAX_NAMED: usize = 20;
@@ -64,6 +89,7 @@ impl AmiListing {
             dropped: 0,
             listed: ListedExtensions::default(),
             endpoints: None,
+            reads_features: false,
             output: Vec::new(),
         }
     }
@@ -76,6 +102,12 @@ impl AmiListing {
         self
     }
 
+    /// Reads [`AmiFeatures`] in place of the names. No question changes anything at the PBX.
+    pub fn with_features(mut self) -> AmiListing {
+        self.reads_features = true;
+        self
+    }
+
     /// Returns the extensions once all their names are known.
     pub fn handle_bytes(&mut self, bytes: &[u8]) -> Result<Option<ListedExtensions>, Loss> {
         if self.step == Step::Greeting {
@@ -83,11 +115,16 @@ impl AmiListing {
         }
         self.framer.push(bytes);
         while let Some(message) = self.framer.poll_message() {
-            let Ok(message) = message else {
-                self.dropped += 1;
-                continue;
+            let is_complete = match message {
+                Ok(message) => self.handle_message(&message)?,
+                // The answer to `ListCommands` is long for a user with many rights.
+                Err(_) if self.step == Step::Rights => self.ask_context(),
+                Err(_) => {
+                    self.dropped += 1;
+                    false
+                }
             };
-            if self.handle_message(&message)? {
+            if is_complete {
                 return Ok(Some(std::mem::take(&mut self.listed)));
             }
         }
@@ -116,7 +153,14 @@ impl AmiListing {
             (Step::Hints, "ExtensionStatus", _) => self.add(message),
             (Step::Hints, "ExtensionStateListComplete", _) => {
                 self.choose_people();
-                let Some(endpoints) = &mut self.endpoints else { return Ok(self.ask_name()) };
+                if self.reads_features {
+                    self.ask(Step::Rights, Action::new("ListCommands"));
+                    return Ok(false);
+                }
+                let Some(endpoints) = &mut self.endpoints else {
+                    self.ask(Step::Mailboxes, Action::new("VoicemailUsersList"));
+                    return Ok(false);
+                };
                 let names = self.phones.values().flatten().filter_map(|phone| phone.strip_prefix("PJSIP/"));
                 names.for_each(|name| endpoints.add(name));
                 endpoints.begin(self.listed.names.keys().cloned().collect());
@@ -124,6 +168,31 @@ impl AmiListing {
                 return Ok(self.ask_endpoints(None));
             }
             (Step::Endpoints, "", _) => return Ok(self.ask_endpoints(Some(message))),
+            (Step::Mailboxes, "VoicemailUserEntry", _) => self.add_mailbox(message),
+            // A PBX without voicemail, or without a mailbox, answers with a single response.
+            (Step::Mailboxes, "", _) if !message.get("EventList").eq_ignore_ascii_case("start") => {
+                return Ok(self.ask_name());
+            }
+            (Step::Mailboxes, ..) if message.get("EventList").eq_ignore_ascii_case("complete") => {
+                return Ok(self.ask_name());
+            }
+            (Step::Rights, "", _) => {
+                // Every user may send `Ping`, so an answer without it is no list of rights.
+                if !message.get("Ping").is_empty() {
+                    let allowed =
+                        FEATURE_ACTIONS.into_iter().filter(|action| !message.get(action).is_empty());
+                    self.listed.features.allowed_actions = Some(allowed.collect());
+                }
+                return Ok(self.ask_context());
+            }
+            (Step::Context, "", _) => {
+                self.listed.features.has_context = exists(message);
+                return Ok(self.ask_pickup());
+            }
+            (Step::Pickup, "", _) => {
+                self.listed.features.has_pickup = exists(message);
+                return Ok(true);
+            }
             (Step::Name(extension), "", _) => {
                 let name = name_in(message.get("Value"), &extension);
                 self.listed.names.insert(extension, name);
@@ -146,6 +215,14 @@ impl AmiListing {
             return;
         }
         let devices = hint.get("Hint").split(['&', ',']).map(str::trim);
+        let features = &mut self.listed.features;
+        let dnd = self.settings.dnd.of(extension);
+        features.has_dnd_device |= devices.clone().any(|device| device.eq_ignore_ascii_case(&dnd));
+        // The key of a whole lot has the devices of its slots too, under another number.
+        let is_slot = hint.get("Hint").to_ascii_lowercase().starts_with(&format!("park:{extension}@"));
+        if is_slot && features.parking_slots.len() < MAX_PARKING_SLOTS {
+            features.parking_slots.insert(extension.to_owned());
+        }
         let phones: Vec<_> =
             devices.filter(|device| is_phone(device)).take(MAX_PHONES).map(str::to_owned).collect();
         if phones.is_empty() {
@@ -155,6 +232,17 @@ impl AmiListing {
             self.phones.insert(extension.to_owned(), phones);
         } else {
             self.dropped += 1;
+        }
+    }
+
+    fn add_mailbox(&mut self, mailbox: &AmiMessage) {
+        let extension = mailbox.get("VoiceMailbox");
+        let address = mailbox.get("Email");
+        // Asterisk writes `(null)` for no address, and `|` between several.
+        let is_one_address = address.contains('@') && !address.contains('|') && address.len() <= MAX_TEXT;
+        let is_read = mailbox.get("VMContext") == self.settings.mailbox_context;
+        if is_one_address && is_read && self.listed.names.contains_key(extension) {
+            self.listed.mail_addresses.insert(extension.to_owned(), address.to_owned());
         }
     }
 
@@ -206,6 +294,25 @@ impl AmiListing {
         false
     }
 
+    /// Returns whether nothing is left to ask.
+    fn ask_context(&mut self) -> bool {
+        let Some(calls) = &self.settings.calls else { return true };
+        let function = format!("DIALPLAN_EXISTS({})", calls.context);
+        self.ask(Step::Context, Action::new("Getvar").with("Variable", &function));
+        false
+    }
+
+    /// Asks for the pickup of the first extension. Returns whether nothing is left to ask.
+    fn ask_pickup(&mut self) -> bool {
+        let Some(calls) = &self.settings.calls else { return true };
+        let (Some(prefix), Some(extension)) = (&calls.pickup, self.listed.names.keys().next()) else {
+            return true;
+        };
+        let function = format!("DIALPLAN_EXISTS({},{prefix}{extension})", calls.context);
+        self.ask(Step::Pickup, Action::new("Getvar").with("Variable", &function));
+        false
+    }
+
     /// Takes a response, if there is one. Returns whether nothing is left to ask.
     fn ask_endpoints(&mut self, response: Option<&AmiMessage>) -> bool {
         let Some(endpoints) = &mut self.endpoints else { return true };
@@ -220,6 +327,15 @@ impl AmiListing {
 
     fn ask(&mut self, step: Step, action: Action) {
         (self.step, self.output) = (step, vec![action]);
+    }
+}
+
+/// Reads the value of `DIALPLAN_EXISTS`; `None` if the PBX lacks the module `func_dialplan`.
+fn exists(response: &AmiMessage) -> Option<bool> {
+    match response.get("Value") {
+        "1" => Some(true),
+        "0" => Some(false),
+        _ => None,
     }
 }
 
@@ -253,24 +369,12 @@ mod tests {
     use sip::digest::ClientAccount;
 
     use super::*;
+    use crate::calls::{CallSettings, Numbers};
     use crate::names::NameTemplate;
 
     #[test]
     fn extensions_with_phones_are_listed_with_their_names() {
-        let mut listing = AmiListing::new(Arc::new(AmiSessionSettings {
-            domain: "lab.test".into(),
-            account: ClientAccount { username: "vedette".into(), password: "secret".into() },
-            contexts: Vec::new(),
-            mailbox_context: "default".into(),
-            dnd: NameTemplate::parse("Custom:DND{user}").unwrap(),
-            shares_dnd: false,
-            queues: None,
-            asked: Vec::new(),
-            lamps: None,
-            calls: None,
-            max_names: 10,
-            max_message: 1_000,
-        }));
+        let mut listing = AmiListing::new(Arc::new(settings()));
         let hint =
             |extension, hint| format!("Event: ExtensionStatus\r\nExten: {extension}\r\nHint: {hint}\r\n\r\n");
         let hints = [
@@ -282,6 +386,11 @@ mod tests {
             hint("202", "DAHDI/3"),
         ]
         .concat();
+        let mailboxes = [("101", "default", "anna@lab.test"), ("102", "default", "(null)"), ("201", "other", "x@lab.test")]
+            .map(|(name, context, mail)| {
+                format!("Event: VoicemailUserEntry\r\nVMContext: {context}\r\nVoiceMailbox: {name}\r\nEmail: {mail}\r\n\r\n")
+            })
+            .concat();
 
         for (received, sent) in [
             ("Asterisk Call Manager/9.0.0\r\n".to_owned(), "Action: Challenge"),
@@ -289,6 +398,12 @@ mod tests {
             ("Response: Success\r\n\r\nEvent: FullyBooted\r\n\r\n".to_owned(), "Action: ExtensionStateList"),
             (
                 format!("Response: Success\r\n\r\n{hints}Event: ExtensionStateListComplete\r\n\r\n"),
+                "Action: VoicemailUsersList",
+            ),
+            (
+                format!(
+                    "Response: Success\r\nEventList: start\r\n\r\n{mailboxes}Event: VoicemailUserEntryComplete\r\nEventList: Complete\r\n\r\n"
+                ),
                 "PJSIP_ENDPOINT(anna,",
             ),
             ("Response: Success\r\nValue: \"Anna Weber\" <101>\r\n\r\n".to_owned(), "PJSIP_ENDPOINT(102,"),
@@ -302,6 +417,63 @@ mod tests {
         let names: Vec<_> =
             listed.names.iter().map(|(extension, name)| format!("{extension} {name}")).collect();
         assert_eq!(names, ["101 Anna Weber", "102 ", "201 Jörg", "202 "]);
+        assert_eq!(listed.mail_addresses, BTreeMap::from([("101".to_owned(), "anna@lab.test".to_owned())]));
         assert!(listed.warnings.concat().ends_with("left out (1): 100"), "{listed:?}");
+    }
+
+    #[test]
+    fn the_features_are_read_from_the_hints_the_rights_and_the_dialplan() {
+        let calls = CallSettings {
+            allowed: Numbers::default(),
+            per_minute: 1,
+            channel: NameTemplate::parse("PJSIP/{user}").unwrap(),
+            context: "phones".into(),
+            pickup: Some("**".into()),
+        };
+        let mut listing = AmiListing::new(Arc::new(AmiSessionSettings { calls: Some(calls), ..settings() }))
+            .with_features();
+        let hints = "Event: ExtensionStatus\r\nExten: 101\r\nHint: PJSIP/101&Custom:DND101\r\n\r\n\
+            Event: ExtensionStatus\r\nExten: 70\r\nHint: park:71@parked&park:72@parked\r\n\r\n\
+            Event: ExtensionStatus\r\nExten: 71\r\nHint: park:71@parked\r\n\r\n\
+            Event: ExtensionStateListComplete\r\n\r\n";
+
+        for (received, sent) in [
+            ("Asterisk Call Manager/9.0.0\r\n", "Action: Challenge"),
+            ("Response: Success\r\nChallenge: 1\r\n\r\n", "Action: Login"),
+            ("Response: Success\r\n\r\n", "Action: ExtensionStateList"),
+            (hints, "Action: ListCommands"),
+            ("Response: Success\r\nPing: a\r\nOriginate: a\r\n\r\n", "DIALPLAN_EXISTS(phones)"),
+            ("Response: Success\r\nValue: 1\r\n\r\n", "DIALPLAN_EXISTS(phones,**101)"),
+        ] {
+            assert_eq!(listing.handle_bytes(received.as_bytes()), Ok(None));
+            assert!(listing.poll_output().unwrap().contains(sent), "{sent}");
+        }
+        let listed = listing.handle_bytes(b"Response: Success\r\nValue: 0\r\n\r\n").unwrap().unwrap();
+
+        let expected = AmiFeatures {
+            parking_slots: ["71".to_owned()].into(),
+            has_dnd_device: true,
+            allowed_actions: Some(vec!["Originate"]),
+            has_context: Some(true),
+            has_pickup: Some(false),
+        };
+        assert_eq!(listed.features, expected);
+    }
+
+    fn settings() -> AmiSessionSettings {
+        AmiSessionSettings {
+            domain: "lab.test".into(),
+            account: ClientAccount { username: "vedette".into(), password: "secret".into() },
+            contexts: Vec::new(),
+            mailbox_context: "default".into(),
+            dnd: NameTemplate::parse("Custom:DND{user}").unwrap(),
+            shares_dnd: false,
+            queues: None,
+            asked: Vec::new(),
+            lamps: None,
+            calls: None,
+            max_names: 10,
+            max_message: 1_000,
+        }
     }
 }

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use http_api::json::{
-    Imported, Pbx, PbxLinkStatus, PbxVerdict, Person, PersonInvited, PersonRole, SetPerson, SetTenant,
+    Imported, List, Pbx, PbxLinkStatus, PbxVerdict, Person, PersonInvited, PersonRole, SetPerson, SetTenant,
 };
 use http_api::names::JSON;
 use http_api::routes;
@@ -79,7 +79,8 @@ pub async fn run(client: &Client, args: Connect, out: &mut Output<'_>) -> Result
     if is_new_tenant {
         step_done(out, "tenant", &format!("{domain} is added"))?;
     }
-    if let Some(settings) = &checked {
+    let parking_slots = checked.as_ref().map(|(_, slots)| slots.clone()).unwrap_or_default();
+    if let Some((settings, _)) = &checked {
         client.call(routes::SET_PBX.at([entry]).file(JSON, settings.to_string())).await?;
         step_done(out, "PBX", "accepts the log-in, and is stored")?;
     } else {
@@ -93,6 +94,11 @@ pub async fn run(client: &Client, args: Connect, out: &mut Output<'_>) -> Result
     step_done(out, "states", "follow the PBX")?;
     let imported = import(client, &domain).await?;
     step_done(out, "people", &imported.summary())?;
+    match add_parking_list(client, &domain, parking_slots).await {
+        Ok(0) => {}
+        Ok(count) => step_done(out, "slots", &format!("the pages show the calls in {count} parking slots"))?,
+        Err(failure) => warn(&format!("the parking slots were not stored: {failure}")),
+    }
     let administrator = appoint(client, &domain, &args.admin).await?;
     let invitation = invite(client, &administrator, args.base_url.clone()).await?;
     step_done(out, "admin", format!("{} {}", administrator.address, administrator.name).trim_end())?;
@@ -186,14 +192,14 @@ async fn add_tenant(client: &Client, domain: &str) -> Result<bool, Failure> {
     Ok(true)
 }
 
-/// Returns the settings with the kind of the PBX, if their link works. The optional parts and their lines are left to `pbx check`: they
-/// belong to the second step.
+/// Returns the settings with the kind of the PBX, and its parking slots, if the link works. The optional parts and their lines are left to
+/// `pbx check`: they belong to the second step.
 async fn checked(
     client: &Client,
     entry: &str,
     mut settings: Value,
     is_new_tenant: bool,
-) -> Result<Value, Failure> {
+) -> Result<(Value, Vec<String>), Failure> {
     let check = client.call(routes::CHECK_PBX.at([entry]).file(JSON, settings.to_string())).await?;
     let mut failure = None;
     for finding in &check.findings {
@@ -212,7 +218,7 @@ async fn checked(
     if let Some(kind) = &check.kind {
         settings["kind"] = json!(kind);
     }
-    Ok(settings)
+    Ok((settings, check.parking_slots))
 }
 
 /// Refuses a domain in which a shared switch has no user, because its name is probably mistyped.
@@ -260,6 +266,22 @@ async fn import(client: &Client, domain: &str) -> Result<Imported, Failure> {
         )));
     }
     Ok(imported)
+}
+
+/// Stores the list from which the pages take the parking slots, unless it exists. Returns the number of stored slots.
+async fn add_parking_list(client: &Client, domain: &str, entries: Vec<String>) -> Result<usize, Failure> {
+    if entries.is_empty() {
+        return Ok(0);
+    }
+    let address = format!("parking@{domain}");
+    match client.call(routes::LIST.at([&address])).await {
+        Ok(_) => return Ok(0),
+        Err(Failure::Refused { status: 404, .. }) => {}
+        Err(failure) => return Err(failure),
+    }
+    let list = List { entries, ..List::default() };
+    client.call(routes::SET_LIST.at([&address]).body(&list)).await?;
+    Ok(list.entries.len())
 }
 
 /// Makes a person of the domain an administrator. The person must exist, because a mistyped extension would get the role otherwise.

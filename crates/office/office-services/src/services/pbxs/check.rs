@@ -9,8 +9,8 @@ use control_link::AmiEndpoint;
 use futures_util::future::join_all;
 use metrics::counter;
 use parking_lot::Mutex;
-use pbx::CheckedPbx;
 use pbx::check::{CheckAllowance, CheckFinding, CheckVerdict, PbxAnswers, PbxResponse, lines_to_paste};
+use pbx::{CheckedPbx, ControlFailure};
 use placement::{PresentityKey, timeouts};
 use presence_agent::api::{ApiReply, ApiRequest};
 use presence_agent::shard::route_flow;
@@ -98,6 +98,7 @@ impl PbxChecker {
             domain: pbx.settings.domain.clone(),
             kind: kind.map_or("", PbxKind::name).to_owned(),
             findings: findings.collect(),
+            parking_slots: answers.features.iter().flat_map(|found| &found.parking_slots).cloned().collect(),
             lines: lines
                 .map(|lines| v1::PbxLines { place: lines.place.to_owned(), text: lines.text })
                 .collect(),
@@ -209,7 +210,7 @@ impl RunningCheck<'_> {
     async fn read_by_control(&self) -> PbxAnswers {
         let RunningCheck { api, pbx, deadline, .. } = *self;
         let all = &api.integrations.pbx_settings();
-        let mut answers = PbxAnswers { control: self.try_control().await, ..PbxAnswers::default() };
+        let mut answers = self.try_control().await;
         if let Some(destination) = pbx.control_destination()
             && let Ok(resolved) =
                 timeout_at(deadline, all.resolver.resolve(destination, pbx.guard.as_ref())).await
@@ -236,11 +237,15 @@ impl RunningCheck<'_> {
         answers
     }
 
-    async fn try_control(&self) -> Option<Result<Option<String>, String>> {
+    /// Returns the result of the log-in, and what an Asterisk has for the features of the entry.
+    async fn try_control(&self) -> PbxAnswers {
         let RunningCheck { checker, api, pbx, deadline, .. } = *self;
-        let name = format!("control {}", pbx.settings.control_server()?.trim().to_ascii_lowercase());
+        let mut answers = PbxAnswers::default();
+        let Some(server) = pbx.settings.control_server() else { return answers };
+        let name = format!("control {}", server.trim().to_ascii_lowercase());
         if let Err(reason) = checker.take_login(&name) {
-            return Some(Err(reason));
+            answers.control = Some(Err(reason));
+            return answers;
         }
         let hosts = api.integrations.entries().own_hosts(pbx);
         let tried =
@@ -249,12 +254,18 @@ impl RunningCheck<'_> {
         if !matches!(&tried, Ok(Err(failure)) if failure.is_login_refused()) {
             checker.failed_logins.lock().refund(&name);
         }
-        Some(match tried {
+        if pbx.has_ami() && matches!(&tried, Ok(Ok(_) | Err(ControlFailure::MissingRights(_)))) {
+            let all = api.integrations.pbx_settings();
+            let listed = timeout_at(deadline, pbx::list_features(pbx.clone(), &all)).await;
+            answers.features = listed.ok().and_then(Result::ok);
+        }
+        answers.control = Some(match tried {
             Ok(result) => result.map_err(|failure| failure.to_string()),
             Err(_) => {
                 Err("the PBX does not answer in time; check that its firewall admits the managers".to_owned())
             }
-        })
+        });
+        answers
     }
 
     /// Returns the warning of the running link. That link has seen calls and changes, which a single log-in does not see.

@@ -425,15 +425,19 @@ async fn of_pbx(
     if shows_warnings {
         warnings.extend(listed.warnings);
     }
-    // The caller id of an alias does not rename its user.
+    // The caller id and the mailbox of an alias do not change its user.
     let fields = listed.names.into_iter().map(|(extension, name)| {
         let address = format!("{extension}@{domain}");
         let is_named = tenancy
             .catalogue
             .present(&address)
             .is_some_and(|owner| owner.address != address && !owner.name.is_empty());
+        // What is no mail address is left out, because a refused row would keep all people from being stored.
+        let email =
+            listed.mail_addresses.get(&extension).and_then(|typed| catalogue::email("email", typed).ok());
         PersonFields {
             address,
+            email: email.filter(|email| !email.is_empty() && !is_named),
             name: Some(name).filter(|name| !name.is_empty() && !is_named),
             ..PersonFields::default()
         }

@@ -1,0 +1,119 @@
+//! One finding for each optional feature of AMI that an entry has switched on.
+
+use control_link::AmiFeatures;
+
+use super::{CheckFinding, CheckVerdict, fails, warning, works};
+use crate::control_settings::AmiSettings;
+
+type Outcome = (CheckVerdict, String);
+
+const UNKNOWN_DIALPLAN: &str =
+    "the PBX grants the right; without its module func_dialplan the dialplan cannot be tested";
+
+pub(super) fn findings(ami: &AmiSettings, found: &AmiFeatures) -> Vec<CheckFinding> {
+    let mut all = Vec::new();
+    // `needs`: each action with the right that allows it.
+    let mut add = |part: &'static str, needs: &[(&str, &str)], with_rights: Outcome| {
+        let (verdict, text) = missing_rights(found, needs).unwrap_or(with_rights);
+        all.push(CheckFinding { part, verdict, text });
+    };
+    if let Some(calls) = &ami.calls {
+        let originate = [("Originate", "originate")];
+        let context = &calls.context;
+        add("ami.calls", &originate, of_dialplan(found.has_context, &format!("the context {context}")));
+        if let Some(prefix) = &calls.pickup {
+            add(
+                "ami.calls.pickup",
+                &originate,
+                of_dialplan(found.has_pickup, &format!("the prefix {prefix} in {context}")),
+            );
+        }
+    }
+    if ami.shares_dnd {
+        let of_device = if found.has_dnd_device {
+            works("the PBX grants the rights, and its lamps show do not disturb")
+        } else {
+            warning(format!("no hint has the device {}; only FreePBX shares its do not disturb", ami.dnd))
+        };
+        add("ami.shares_dnd", &[("Setvar", "call"), ("DBPut", "system")], of_device);
+    }
+    if let Some(queues) = &ami.queues {
+        // Every user may send `QueueStatus`, so only a missing module removes that action.
+        if found.allowed_actions.as_ref().is_some_and(|allowed| !allowed.contains(&"QueueStatus")) {
+            add("ami.queues", &[], warning("the PBX has no queues; load its module app_queue"));
+        } else {
+            add(
+                "ami.queues",
+                &[],
+                works(
+                    "the PBX lists its queues; without `agent` in `read`, which cannot be tested, changes show a minute late",
+                ),
+            );
+            if queues.dnd_pauses {
+                add("ami.queues.dnd_pauses", &[("QueuePause", "agent")], works("the PBX grants the right"));
+            }
+        }
+    }
+    all
+}
+
+/// Returns `None` if the user may send all these actions.
+fn missing_rights(found: &AmiFeatures, needs: &[(&str, &str)]) -> Option<Outcome> {
+    let Some(allowed) = &found.allowed_actions else {
+        return Some(warning("not tested: the list of the user's rights could not be read"));
+    };
+    let mut rights = Vec::new();
+    for (action, right) in needs {
+        if !allowed.contains(action) {
+            rights.push(format!("`{right}`"));
+        }
+    }
+    if rights.is_empty() {
+        return None;
+    }
+    let rights = rights.join(" and ");
+    Some(fails(format!(
+        "the PBX does not allow it; add {rights} to `write` in manager.conf, and run `manager reload`"
+    )))
+}
+
+fn of_dialplan(exists: Option<bool>, what: &str) -> Outcome {
+    match exists {
+        Some(true) => works(format!("the PBX grants the right, and has {what}")),
+        Some(false) => warning(format!("the dialplan of the PBX lacks {what}; correct the setting")),
+        None => works(UNKNOWN_DIALPLAN),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use CheckVerdict::{Fails, Warning, Works};
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn each_feature_has_its_own_result() {
+        let calls = json!({ "context": "phones", "allowed": ["_1XX"], "pickup": "**" });
+        let ami = json!({ "server": "a.test", "user": "u", "calls": calls, "shares_dnd": true, "queues": { "dnd_pauses": true } });
+        let found = AmiFeatures {
+            allowed_actions: Some(vec!["Originate", "Setvar", "QueueStatus"]),
+            has_context: Some(true),
+            has_pickup: Some(false),
+            ..AmiFeatures::default()
+        };
+
+        let all = findings(&serde_json::from_value(ami).unwrap(), &found);
+
+        let verdicts: Vec<_> = all.iter().map(|finding| (finding.part, finding.verdict)).collect();
+        let expected = [
+            ("ami.calls", Works),
+            ("ami.calls.pickup", Warning),
+            ("ami.shares_dnd", Fails),
+            ("ami.queues", Works),
+            ("ami.queues.dnd_pauses", Fails),
+        ];
+        assert_eq!(verdicts, expected);
+        assert!(all[2].text.contains("add `system` to"), "{}", all[2].text);
+    }
+}
