@@ -58,7 +58,7 @@ pub use layered::Layered;
 pub use login_policy::{BY_SINGLE_SIGN_ON, OWN_LOCK_OUT, login_changes, required_login_name};
 pub use mailboxes::has_mail_as_user_name;
 pub use makers::Maker;
-pub use merging::MergePlan;
+pub use merging::{MAX_PAIRS, MergePlan, person_card};
 pub use name_map::NameMap;
 pub use person::{Continuity, Editor, SOURCE_NOTES, changed, differences, number, shown};
 use placement::PresentityKey;

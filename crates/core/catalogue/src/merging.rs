@@ -1,13 +1,18 @@
 //! Makes one entry of two entries of the same person, or of a person and a desk. One entry moves to the address of the other, by a
 //! renumbering that does not erase its new address.
 
-use proto::v1::{AddressChange, Person, Renumber};
+use std::collections::BTreeSet;
+
+use proto::v1::{AddressChange, Person, PersonCard, PersonPair, Renumber, Role};
 
 use crate::BadChangeKind::{Conflict, Invalid};
 use crate::records::MAX_ADDRESSES;
 use crate::records::merging::merged;
-use crate::succession::{has_number, scim_id};
-use crate::{BadChange, Editor, domain_of};
+use crate::succession::{has_left, has_number, scim_id};
+use crate::{BadChange, Editor, domain_of, role_name};
+
+/// The pairs that one request merges.
+pub const MAX_PAIRS: usize = crate::renumbering::MAX_CHANGES;
 
 /// The two entries of a merge, as they are stored.
 pub struct MergePlan {
@@ -56,6 +61,52 @@ impl Editor<'_> {
         }
         Ok(MergePlan { moving, staying })
     }
+
+    /// Plans the merges of several pairs as one command, so that all are stored or none.
+    pub fn merge_pairs(&self, pairs: &[PersonPair]) -> Result<Renumber, BadChange> {
+        if pairs.len() > MAX_PAIRS {
+            return Err(Invalid.because(
+                format!("the request has {} pairs", pairs.len()),
+                format!("send at most {MAX_PAIRS} at a time"),
+            ));
+        }
+        let mut command = Renumber::default();
+        let mut named = BTreeSet::new();
+        for pair in pairs {
+            let entry = self.address(&pair.entry)?;
+            let person = self.address(&pair.person)?;
+            let merge = self.merge(entry.as_str(), person.as_str())?;
+            for stored in [&merge.moving, &merge.staying] {
+                let address = &stored.address;
+                if !named.insert(address.clone()) {
+                    return Err(Invalid.because(format!("{address} is in two pairs"), "keep one of them"));
+                }
+                // A merge cannot be undone, and the address may have changed hands since the administrator saw it.
+                let id = if address == entry.as_str() { &pair.entry_id } else { &pair.person_id };
+                if !id.is_empty() && u64::from_str_radix(id, 16) != Ok(stored.id) {
+                    return Err(Conflict.because(
+                        format!("{address} is another person than in the list of pairs"),
+                        "read that list again; nothing was changed",
+                    ));
+                }
+            }
+            command.changes.extend(merge.command().changes);
+        }
+        Ok(command)
+    }
+}
+
+/// Returns what an administrator compares of a stored person.
+pub fn person_card(person: &Person) -> PersonCard {
+    PersonCard {
+        address: person.address.clone(),
+        id: format!("{:016x}", person.id),
+        name: person.name.clone(),
+        department: person.department.clone(),
+        email: person.email.clone(),
+        role: if person.role() == Role::User { String::new() } else { role_name(person.role()).to_owned() },
+        has_left: has_left(person),
+    }
 }
 
 impl MergePlan {
@@ -79,7 +130,7 @@ impl MergePlan {
 #[cfg(test)]
 mod tests {
     use proto::v1::catalogue_change::Kind;
-    use proto::v1::{Pass, PassKind, Role};
+    use proto::v1::{Pass, PassKind};
 
     use super::*;
     use crate::testing::{applied, company, editor};
@@ -111,6 +162,21 @@ mod tests {
 
             assert_eq!(tenancy.catalogue.credentials_of(ANNA).count(), expected);
         }
+    }
+
+    #[test]
+    fn pairs_are_refused_as_a_whole_if_an_entry_is_named_twice_or_has_changed_hands() {
+        let pair = |person: &str, entry_id: &str| PersonPair {
+            person: person.into(),
+            entry: ANNA.into(),
+            entry_id: entry_id.into(),
+            ..PersonPair::default()
+        };
+        let refusal = |pairs: &[PersonPair]| editor(&company()).merge_pairs(pairs).err().map(|bad| bad.kind);
+
+        assert_eq!(refusal(&[pair(CAROL, "1")]), None);
+        assert_eq!(refusal(&[pair(CAROL, "2")]), Some(Conflict));
+        assert_eq!(refusal(&[pair(CAROL, ""), pair("bob@lab.test", "")]), Some(Invalid));
     }
 
     #[test]

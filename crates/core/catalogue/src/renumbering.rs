@@ -11,7 +11,7 @@ use crate::BadChangeKind::{Conflict, Invalid, Missing};
 use crate::{BadChange, Editor, Tenancy, domain_of};
 
 /// The changes in one command, which has at most 60 KiB. A cycle must fit into one command.
-const MAX_CHANGES: usize = 100;
+pub(crate) const MAX_CHANGES: usize = 100;
 
 #[derive(Clone, Debug)]
 pub struct RenumberingPlan {

@@ -171,6 +171,7 @@ impl Tenancy {
             domains.retain(|domain| wanted.is_some() || covers(rights, domain));
             let people = self.catalogue.people_in(&domains) as u64;
             let questions = self.catalogue.questions_in(&domains) as u64;
+            let (unpaired_people, unpaired_entries) = self.catalogue.unpaired_in(&domains);
             let mut tenant = Tenant {
                 name: name.to_owned(),
                 domains,
@@ -187,6 +188,8 @@ impl Tenancy {
                 is_in_settings: self.is_in_settings(name) || !is_added,
                 people,
                 questions,
+                unpaired_people: unpaired_people as u64,
+                unpaired_entries: unpaired_entries as u64,
                 issuer_health: None,
             }
         });

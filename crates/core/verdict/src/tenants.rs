@@ -42,6 +42,7 @@ pub enum TenantFindingKind {
     ConnectorFailing,
     PeopleLimit,
     OpenQuestions,
+    Unpaired,
 }
 
 const SEE_STATUS: &str = "The operator sees the cause in `vedette ctl status`.";
@@ -93,6 +94,9 @@ impl TenantHealths {
         }
         if shown.questions > 0 {
             findings.push(open_questions(shown.questions));
+        }
+        if shown.unpaired_people > 0 && shown.unpaired_entries > 0 {
+            findings.push(unpaired(shown));
         }
         findings.sort();
         // Each dispatcher reports the same failure, and a connector may have several domains.
@@ -149,7 +153,7 @@ impl TenantHealths {
 }
 
 impl TenantFindingKind {
-    pub const ALL: [TenantFindingKind; 7] = [
+    pub const ALL: [TenantFindingKind; 8] = [
         TenantFindingKind::Suspended,
         TenantFindingKind::PbxFailing,
         TenantFindingKind::DeliveryFailing,
@@ -157,6 +161,7 @@ impl TenantFindingKind {
         TenantFindingKind::ConnectorFailing,
         TenantFindingKind::PeopleLimit,
         TenantFindingKind::OpenQuestions,
+        TenantFindingKind::Unpaired,
     ];
 
     pub fn name(self) -> &'static str {
@@ -168,6 +173,7 @@ impl TenantFindingKind {
             TenantFindingKind::ConnectorFailing => "connector_failing",
             TenantFindingKind::PeopleLimit => "people_limit",
             TenantFindingKind::OpenQuestions => "open_questions",
+            TenantFindingKind::Unpaired => "unpaired",
         }
     }
 
@@ -239,6 +245,14 @@ fn open_questions(count: u64) -> TenantFinding {
         "",
         text,
         "Answer on the page People, or see `vedette ctl people questions`.",
+    )
+}
+
+fn unpaired(v1::ShownTenant { unpaired_people, unpaired_entries, .. }: &v1::ShownTenant) -> TenantFinding {
+    TenantFindingKind::Unpaired.at(
+        "",
+        format!("Some people may be listed twice. People without a number: {unpaired_people}. Numbers without a person: {unpaired_entries}."),
+        "Pair them on the page People, or see `vedette ctl people pairs`.",
     )
 }
 
@@ -346,6 +360,17 @@ mod tests {
 
         acme.tenant.as_mut().unwrap().set_standing(TenantStanding::Suspended);
         assert_eq!(kinds(&healths, &acme), ["suspended"]);
+    }
+
+    #[test]
+    fn people_without_a_number_are_a_finding_only_beside_numbers_without_a_person() {
+        let healths = TenantHealths::new(&cluster("abc", 0), &pbxs());
+        let found = |unpaired_people, unpaired_entries| {
+            kinds(&healths, &v1::ShownTenant { unpaired_people, unpaired_entries, ..tenant("acme") })
+        };
+
+        assert_eq!(found(4, 3), ["unpaired"]);
+        assert!(found(4, 0).is_empty() && found(0, 3).is_empty());
     }
 
     fn pbxs() -> v1::PbxList {

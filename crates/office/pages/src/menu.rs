@@ -52,6 +52,7 @@ const SECTIONS: &[Section] = &[
             ("/admin/invitations", "Invitations"),
             ("/admin/chart", "Day and week"),
             ("/admin/person", ""),
+            ("/admin/pairs", ""),
         ],
     },
     Section {

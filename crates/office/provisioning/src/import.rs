@@ -18,7 +18,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catalogue::succession::is_extension;
+use catalogue::succession::{is_extension, is_unpaired_entry, is_unpaired_person};
 use catalogue::{BadChange, Catalogue, Editor, PersonChange, Tenancy, differences, domain_of};
 use placement::PresentityKey;
 use proto::v1::{AbsentPerson, ImportRow, Person, PlannedRow, Renumber, RowDecision};
@@ -175,6 +175,9 @@ impl Importer<'_> {
         if options.source != RowSource::Scim {
             let warnings = absence::emptied_departments(&tenancy, &plan);
             plan.warnings.extend(limited(warnings, "empty a department"));
+        }
+        if may_add_doubles(&tenancy, &plan) {
+            plan.warnings.push("people without a number stand beside numbers without a person, so some may be listed twice; pair them on the page People, or with `vedette ctl people pairs`".to_owned());
         }
         plan.after_moves = tenancy;
         plan
@@ -334,6 +337,18 @@ impl RowAction {
 pub fn extensions_in(address: &str) -> impl Iterator<Item = &str> {
     let starts = MIN_TRUNK_DIGITS..address.find('@').unwrap_or_default();
     starts.filter_map(|start| address.get(start..)).filter(|end| is_extension(end))
+}
+
+/// Returns whether a plan adds a person without a number to a domain that has a number without a person, or the reverse.
+fn may_add_doubles(tenancy: &Tenancy, plan: &ImportPlan) -> bool {
+    let mut counts = BTreeMap::new();
+    let mut added = plan.changes.iter().map(|(person, _)| person).filter(|person| person.revision == 0);
+    added.any(|person| {
+        let domain = domain_of(&person.address);
+        let (people, entries) =
+            *counts.entry(domain).or_insert_with(|| tenancy.catalogue.unpaired_in(&[domain.to_owned()]));
+        entries > 0 && is_unpaired_person(person) || people > 0 && is_unpaired_entry(person)
+    })
 }
 
 fn why_skipped(row: &PlannedRow) -> String {

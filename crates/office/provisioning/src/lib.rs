@@ -4,6 +4,7 @@
 
 mod customers;
 mod import;
+mod pairs;
 mod scim_users;
 mod supply;
 #[cfg(test)]
@@ -11,5 +12,6 @@ mod testing;
 
 pub use customers::{CustomerPlan, CustomerSource, UnservedDomains};
 pub use import::{ImportOptions, ImportPlan, Importer, RowAction, RowSource, alias_changes, extensions_in};
+pub use pairs::unpaired_people;
 pub use scim_users::{ScimNumber, ScimUser};
 pub use supply::AccountBatch;

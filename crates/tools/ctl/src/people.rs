@@ -1,6 +1,7 @@
 //! `vedette ctl people`: the people of the directory.
 
 pub mod import;
+mod pairs;
 mod text_flags;
 
 use std::path::PathBuf;
@@ -38,6 +39,7 @@ Examples:
   vedette ctl people renumber 120 205
   vedette ctl people questions --different 104
   vedette ctl people merge 102 ben.roth --preview
+  vedette ctl people pairs --accept
   vedette ctl people erase 120
 
 A PERSON is an address, a user, a number or the whole name.")]
@@ -92,6 +94,8 @@ enum Step {
         #[arg(long, short)]
         yes: bool,
     },
+    /// List the people without a number beside the numbers without a person, or merge such pairs
+    Pairs(pairs::Args),
     /// Give a person another extension. The person keeps role, log-in, rules, forwards and places in lists, but not the history
     Renumber {
         person: String,
@@ -236,6 +240,7 @@ pub async fn run(client: &Client, args: Args, out: &mut Output<'_>) -> Result<()
             }
             out.answer(&merge(preview).await?, merged)
         }
+        Step::Pairs(args) => pairs::run(client, args, out).await,
         Step::Questions(answers) => import::questions(client, answers, out).await,
         Step::Import(args) => import::run(client, args, out).await,
         Step::Export { person: Some(person) } => {

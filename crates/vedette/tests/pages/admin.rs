@@ -16,7 +16,7 @@ fn an_administrator_imports_invites_and_erases_a_person() {
     browser.follow("button", "Log in");
 
     preview(&mut browser, "address,name,email\n901,Ada <b>Byron,\n902,Max,no mail\n903,Roe,Jo,jo@a.test\n");
-    browser.shows(&["1 row is refused", "Ada <b>Byron", "no mail"]);
+    browser.shows(&["1 entry is refused", "Ada <b>Byron", "no mail"]);
     preview(&mut browser, "address,name,department\n901,Ada <b>Byron,Engines\n");
     browser.look_at("admin-import");
     browser.follow("button", "Import");

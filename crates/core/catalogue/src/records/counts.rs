@@ -6,18 +6,20 @@ use proto::v1::{PeopleLimit, Person};
 
 use super::{Catalogue, CatalogueRefusal, SharedMap};
 use crate::domain_of;
-use crate::succession::{has_number, is_desk};
+use crate::succession::{has_number, is_desk, is_unpaired_entry, is_unpaired_person};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct PeopleCounts(SharedMap<Arc<str>, DomainCounts>);
 
-/// Each entry of a domain that is not being erased is in one of these counts.
+/// Each entry of a domain that is not being erased is in one of the first four counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 struct DomainCounts {
     with_number: usize,
     without_number: usize,
     desks: usize,
     hidden: usize,
+    unpaired_people: usize,
+    unpaired_entries: usize,
 }
 
 impl PeopleCounts {
@@ -38,6 +40,11 @@ impl PeopleCounts {
             &mut counts.without_number
         };
         *count = count.saturating_add_signed(step);
+        if is_unpaired_person(person) {
+            counts.unpaired_people = counts.unpaired_people.saturating_add_signed(step);
+        } else if is_unpaired_entry(person) {
+            counts.unpaired_entries = counts.unpaired_entries.saturating_add_signed(step);
+        }
         if counts == DomainCounts::default() {
             self.0.remove_cow(&domain);
         } else {
@@ -61,6 +68,12 @@ impl Catalogue {
         let desks = self.counts.sum(domains, |counts| counts.desks);
         let without_number = self.counts.sum(domains, |counts| counts.without_number);
         self.people_in(domains) - desks.min(without_number)
+    }
+
+    /// Returns the number of people without a number in these domains, and that of the numbers without a person.
+    pub fn unpaired_in(&self, domains: &[String]) -> (usize, usize) {
+        let people = self.counts.sum(domains, |counts| counts.unpaired_people);
+        (people, self.counts.sum(domains, |counts| counts.unpaired_entries))
     }
 
     pub(crate) fn hidden_in(&self, domains: &[String]) -> usize {

@@ -224,11 +224,57 @@ impl PeopleApi {
             Ok(user) => format!("{user}@{}", address.domain()),
             Err(_) => self.find_name(caller, &merge.with).await?.uri(),
         };
-        let request =
-            v1::MergeRequest { rights: None, address: address.uri(), other, is_preview: merge.preview };
+        let request = v1::MergeRequest {
+            rights: None,
+            address: address.uri(),
+            other,
+            is_preview: merge.preview,
+            pairs: Vec::new(),
+        };
         let merged = self.gate.call_if::<op::MergePeople>(caller, request, condition).await?;
         self.managers.reach(merged.version).await;
         Ok(merged)
+    }
+
+    /// Returns the people who may be listed twice, to a client who may merge them.
+    pub async fn unpaired(&self, caller: &Caller) -> ApiResult<http_api::json::UnpairedPeople> {
+        self.gate.access.scope(Right::Administer("pairs of people"), caller)?;
+        let request = v1::FindPeopleRequest { wants_unpaired: true, limit: 1, ..Default::default() };
+        let unpaired = self.find(caller, request).await?.unpaired;
+        let unpaired = unpaired.ok_or_else(|| {
+            ApiError::conflict("a manager of an older release cannot list pairs", "finish the upgrade")
+        })?;
+        Ok(unpaired.into())
+    }
+
+    /// Merges all pairs, or none.
+    pub async fn merge_pairs(&self, caller: &Caller, pairs: &[http_api::json::PersonPair]) -> ApiResult<()> {
+        if pairs.is_empty() {
+            return Err(ApiError::bad_request("no pair is chosen", "choose a person and a number"));
+        }
+        let mut request = v1::MergeRequest::default();
+        for pair in pairs {
+            let person = self.gate.addresses.person_address(caller, &pair.person)?;
+            let entry = match sheets::typed_extension(&pair.entry) {
+                Ok(entry) if entry.contains('@') => entry,
+                Ok(user) => format!("{user}@{}", person.domain()),
+                Err(bad) => {
+                    return Err(ApiError::bad_request(
+                        format!("the number for {person} {bad}"),
+                        "write an extension or an address",
+                    ));
+                }
+            };
+            request.pairs.push(v1::PersonPair {
+                person: person.uri(),
+                person_id: pair.person_id.clone(),
+                entry,
+                entry_id: pair.entry_id.clone(),
+            });
+        }
+        let merged = self.gate.call_if::<op::MergePeople>(caller, request, Precondition::NONE).await?;
+        self.managers.reach(merged.version).await;
+        Ok(())
     }
 
     /// Begins to erase everything of a person, and waits for the end as long as the request may take.

@@ -154,6 +154,21 @@ pub async fn merge_people(
     Ok(Json(service.people.merge(&caller, &address, merge, &condition).await?.into()))
 }
 
+pub async fn pairs(service: Shared, caller: Caller) -> JsonReply<json::UnpairedPeople> {
+    Ok(Json(service.people.unpaired(&caller).await?))
+}
+
+pub async fn merge_pairs(
+    service: Shared,
+    caller: Caller,
+    sent: Sent<json::PersonPairs>,
+) -> JsonReply<json::PersonPairs> {
+    service.gate.access.check::<op::MergePeople>(&caller)?;
+    let pairs = body(sent, r#"send {"pairs": [{"person": "anna@example.com", "entry": "101"}]}"#)?;
+    service.people.merge_pairs(&caller, &pairs.pairs).await?;
+    Ok(Json(pairs))
+}
+
 pub async fn erase_person(
     service: Shared,
     caller: Caller,

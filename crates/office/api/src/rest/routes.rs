@@ -52,6 +52,8 @@ pub fn all() -> Vec<BoundRoute> {
         bind(routes::CHANGE_PERSON, people::change_person),
         bind(routes::RENUMBER_PERSON, people::renumber_person),
         bind(routes::MERGE_PEOPLE, people::merge_people),
+        bind(routes::PAIRS, people::pairs),
+        bind(routes::MERGE_PAIRS, people::merge_pairs),
         bind(routes::ERASE_PERSON, people::erase_person),
         bind(routes::EXPORT_PERSON, person_export::export),
         bind(routes::NAME, people::name),

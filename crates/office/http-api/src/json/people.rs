@@ -172,6 +172,63 @@ pub struct Merged {
     pub effects: Vec<String>,
 }
 
+/// `GET /v1/pairs`. Each list has at most 1,000 items.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct UnpairedPeople {
+    /// The people without a number, those with a suggestion first.
+    pub people: Vec<UnpairedPerson>,
+    /// The numbers without a person: no identity provider has them, and no staff list with a mail address.
+    pub entries: Vec<PersonCard>,
+    /// Without the limit.
+    pub people_count: u32,
+    pub entries_count: u32,
+    /// The active people who have the mail address of an active colleague.
+    pub sharing_mail: Vec<PersonCard>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct UnpairedPerson {
+    pub person: PersonCard,
+    /// The only entry that fits the person, if it fits no other person. It is a guess, so check it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub suggestion: Option<PersonCard>,
+}
+
+/// What tells two entries apart.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct PersonCard {
+    pub address: String,
+    pub id: String,
+    pub name: String,
+    pub department: String,
+    pub email: String,
+    /// Empty for a user.
+    pub role: String,
+}
+
+/// The body of `POST /v1/pairs`, and its answer.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PersonPairs {
+    #[schema(max_items = 100)]
+    pub pairs: Vec<PersonPair>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PersonPair {
+    /// The main address of the person without a number.
+    pub person: String,
+    /// The main address that stays. A number alone is in the domain of `person`.
+    #[serde(deserialize_with = "typed::digits")]
+    pub entry: String,
+    /// With an id the request is refused if the address has another person by now.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub person_id: String,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub entry_id: String,
+}
+
 /// The answer to `DELETE /v1/people/{address}`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Erased {
@@ -443,6 +500,30 @@ impl From<v1::Phone> for Phone {
     }
 }
 
+impl From<v1::UnpairedPerson> for UnpairedPerson {
+    fn from(unpaired: v1::UnpairedPerson) -> UnpairedPerson {
+        UnpairedPerson {
+            person: unpaired.person.unwrap_or_default().into(),
+            suggestion: unpaired.suggestion.map(Into::into),
+        }
+    }
+}
+
+impl UnpairedPerson {
+    /// Returns the pair that confirms the suggestion.
+    pub fn suggested_pair(&self) -> Option<PersonPair> {
+        let entry = self.suggestion.as_ref()?;
+        Some(PersonPair {
+            person: self.person.address.clone(),
+            entry: entry.address.clone(),
+            person_id: self.person.id.clone(),
+            entry_id: entry.id.clone(),
+        })
+    }
+}
+
+from_message!(PersonCard => PersonCard { address, id, name, department, email, role });
+from_message!(UnpairedPeople => UnpairedPeople { people_count, entries_count } lists { people, entries, sharing_mail });
 from_message!(Department => Department { slug, name, people });
 from_message!(RowQuestion => ImportQuestion { event, text, address, may_be_same });
 

@@ -5,7 +5,8 @@ use serde_json::json;
 
 use crate::description::RoutePace;
 use crate::json::{
-    Erased, Imported, MergeWith, Merged, NamedAddress, NewExtension, People, Person, PersonExport, SetPerson,
+    Erased, Imported, MergeWith, Merged, NamedAddress, NewExtension, People, Person, PersonExport,
+    PersonPairs, SetPerson, UnpairedPeople,
 };
 use crate::names::{CSV, NDJSON};
 use crate::query::{ImportQuery, PeopleSearch};
@@ -82,6 +83,24 @@ routes! {
         example(json!({ "with": "bob@vedette.test", "preview": true }));
         returns(200, "The one entry, and what is kept.");
         conditional();
+    }
+
+    /// The people who may be listed twice
+    ///
+    /// The people without a number beside the numbers without a person, with suggested pairs, and the people who share a mail address.
+    /// For administrators.
+    PAIRS: Get "/v1/pairs", reply UnpairedPeople {
+        performs(op::FindPeople::INFO);
+        returns(200, "The lists. A suggestion changes nothing.");
+    }
+
+    /// Merge several pairs of entries
+    ///
+    /// Merges all pairs as `POST /v1/people/{address}/merge` does, or none. It cannot be undone.
+    MERGE_PAIRS: Post "/v1/pairs", body PersonPairs, reply PersonPairs {
+        performs(op::MergePeople::INFO);
+        example(json!({ "pairs": [{ "person": "anna@vedette.test", "entry": "201" }] }));
+        returns(200, "The pairs that are merged.");
     }
 
     /// Erase everything of a person

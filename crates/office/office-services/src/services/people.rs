@@ -39,6 +39,9 @@ impl People for PeopleService {
         if request.scim.is_some() && request.reader.is_none() {
             return scim::find(&self.link, request).await.map(Response::new);
         }
+        if request.wants_unpaired && request.reader.is_none() {
+            return merging::find_unpaired(&self.link, request).await.map(Response::new);
+        }
         persons::find(&self.link, request).await.map(Response::new)
     }
 

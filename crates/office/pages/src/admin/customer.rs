@@ -103,6 +103,7 @@ pub fn mark(kind: TenantFindingKind) -> &'static str {
         TenantFindingKind::ConnectorFailing => "Connector fails",
         TenantFindingKind::PeopleLimit => "At the limit of people",
         TenantFindingKind::OpenQuestions => "Questions are open",
+        TenantFindingKind::Unpaired => "People may be listed twice",
     }
 }
 

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `form` | what a page shows after a form: what was typed, the refusal, a secret |
 //! | `people`, `person` | the directory for managing, and the record of one person |
+//! | `pairs` | the people whom two sources may have added twice |
 //! | `import`, `upload` | the preview and the import of people; forms with a file |
 //! | `invitations`, `login` | invitations for many people; how a tenant logs in |
 //! | `rules`, `lists` | the default rules and the lists of a domain |
@@ -21,6 +22,7 @@ mod import;
 mod invitations;
 mod lists;
 mod login;
+mod pairs;
 mod pbx;
 mod people;
 mod person;
@@ -67,6 +69,7 @@ pub(super) fn routes() -> Router<Arc<Pages>> {
         .route("/admin", get(people::page))
         .route("/admin/person", editor::<person::PersonEditor>())
         .route("/admin/person/export", get(person::export))
+        .route("/admin/pairs", editor::<pairs::PairsEditor>().layer(DefaultBodyLimit::max(MAX_LONG_FORM)))
         .route("/admin/import", get(import::page).merge(post(import::send)))
         .route("/admin/rules", editor::<rules::RulesEditor>().layer(DefaultBodyLimit::max(MAX_LONG_FORM)))
         .route("/admin/lists", editor::<lists::ListsEditor>().layer(DefaultBodyLimit::max(MAX_LONG_FORM)))

@@ -30,6 +30,8 @@ struct PeoplePage<'a> {
     count: u32,
     /// The open questions of the visitor's tenants.
     questions: u64,
+    /// The people without a number, in the tenants that also have numbers without a person.
+    unpaired: u64,
     /// Empty if there is no such page.
     previous: String,
     next: String,
@@ -91,6 +93,11 @@ pub async fn page(visit: Visit) -> Answer {
         first: offset as usize + 1,
         count: found.count,
         questions: tenants.iter().map(|tenant| tenant.questions).sum(),
+        unpaired: tenants
+            .iter()
+            .filter(|tenant| tenant.unpaired_entries > 0)
+            .map(|tenant| tenant.unpaired_people)
+            .sum(),
         previous: previous.map(page_at).unwrap_or_default(),
         next: next.map(page_at).unwrap_or_default(),
     })

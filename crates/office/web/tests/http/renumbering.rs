@@ -82,3 +82,24 @@ async fn a_forward_stays_at_a_desk_whose_user_loses_the_number() {
     assert!(api.operate(Method::GET, RULES, Value::Null).await.to_string().contains(r#""to":"812""#));
     assert_eq!(di["number"], "");
 }
+
+#[tokio::test]
+async fn one_request_merges_all_its_pairs_or_none() {
+    let (_manager, api) = Api::with_manager().await;
+    for (user, name) in [("821", "D. Ebner"), ("di", "Di Ebner"), ("822", "Falk"), ("eva", "Eva Falk")] {
+        api.add_person(user, name).await;
+    }
+    let pairs = [("di", "821"), ("eva", "822")]
+        .map(|(user, entry)| json!({"person": format!("{user}@vedette.test"), "entry": entry}));
+    let repeated = json!({"pairs": [pairs[0], pairs[1], pairs[0]]});
+
+    let refused = api.ask(Method::POST, "/v1/pairs", TOKEN, &repeated).await.0;
+    api.operate(Method::POST, "/v1/pairs", json!({"pairs": pairs})).await;
+
+    assert_eq!(refused, 400);
+    let listed = api.operate(Method::GET, "/v1/pairs", Value::Null).await["entries"].to_string();
+    assert!(
+        listed.contains("Di Ebner") && listed.contains("Eva Falk") && !listed.contains("D. Ebner"),
+        "{listed}"
+    );
+}

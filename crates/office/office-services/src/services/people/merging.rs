@@ -1,4 +1,4 @@
-//! Merges two entries of one person, or shows what the merge would keep.
+//! Merges two entries of one person, shows what the merge would keep, and lists the entries that may need a merge.
 
 use catalogue::{MergePlan, Tenancy, is_blocked, role_name, stored_ha1s};
 use presence_agent::api::{Write, check_condition};
@@ -6,6 +6,7 @@ use proto::v1::{self, Person};
 use subscription_manager::office::refusal;
 use tonic::Status;
 
+use super::scim::SCANS;
 use crate::state::OfficeLink;
 use crate::writes::conditions::time_left;
 use crate::writes::renumbering::{self, MAX_WAIT};
@@ -18,8 +19,13 @@ pub async fn merge(
     let api = link.api()?;
     let rights = request.rights.unwrap_or_default();
     let before = link.catalogue().newest().await?;
-    let first = api.editor(&before, &rights).address(&request.address).map_err(refusal)?;
-    let second = api.editor(&before, &rights).address(&request.other).map_err(refusal)?;
+    let pairs = request.pairs;
+    let (first, second) = match pairs.first() {
+        Some(pair) => (&pair.entry, &pair.person),
+        None => (&request.address, &request.other),
+    };
+    let first = api.editor(&before, &rights).address(first).map_err(refusal)?;
+    let second = api.editor(&before, &rights).address(second).map_err(refusal)?;
     let entries = |tenancy: &Tenancy| {
         check_condition(write, &tenancy.catalogue, &first).map_err(refusal)?;
         api.editor(tenancy, &rights).merge(first.as_str(), second.as_str()).map_err(refusal)
@@ -30,7 +36,14 @@ pub async fn merge(
     }
 
     let lists = link.catalogue().all_lists().await?;
-    let plan = |tenancy: &Tenancy| renumbering::request(write, &lists, entries(tenancy)?.command()).map(Some);
+    let plan = |tenancy: &Tenancy| {
+        let command = if pairs.is_empty() {
+            entries(tenancy)?.command()
+        } else {
+            api.editor(tenancy, &rights).merge_pairs(&pairs).map_err(refusal)?
+        };
+        renumbering::request(write, &lists, command).map(Some)
+    };
     link.catalogue().edit_person(write, &first, plan).await?;
     let catalogue = api.known_catalogue().catalogue;
     let person =
@@ -41,6 +54,24 @@ pub async fn merge(
     let version = api.known_catalogue().catalogue.version();
     // The repeat of a stored write finds only one entry, and so has no preview.
     Ok(v1::PeopleMerged { version, person: Some(catalogue::shown(person)), ..preview.unwrap_or_default() })
+}
+
+pub async fn find_unpaired(
+    link: &OfficeLink,
+    request: v1::FindPeopleRequest,
+) -> Result<v1::FoundPeople, Status> {
+    let tenancy = link.api()?.catalogue()?.tenancy;
+    let domains = tenancy.served().covered(&request.rights.unwrap_or_default());
+    let permit = SCANS.acquire().await;
+    let scan = move || {
+        // The thread has the permit, because it continues if the client disconnects.
+        let _permit = permit;
+        v1::FoundPeople {
+            unpaired: Some(provisioning::unpaired_people(&tenancy, &domains)),
+            ..Default::default()
+        }
+    };
+    runtime::allocator::spawn_large(scan).await.map_err(|error| Status::internal(error.to_string()))
 }
 
 fn preview(merge: &MergePlan) -> v1::PeopleMerged {

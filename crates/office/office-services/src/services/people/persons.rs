@@ -82,6 +82,7 @@ pub async fn find(link: &OfficeLink, request: v1::FindPeopleRequest) -> Result<v
     }
     Ok(v1::FoundPeople {
         registered,
+        unpaired: None,
         people: people.collect(),
         count: page.count as u32,
         departments: page.departments,

@@ -8,7 +8,7 @@ use tonic::Status;
 use crate::state::OfficeLink;
 
 /// A scan decodes all people of a tenant, so further scans wait, at most until the deadline of their request.
-static SCANS: Semaphore = Semaphore::const_new(2);
+pub static SCANS: Semaphore = Semaphore::const_new(2);
 
 pub async fn find(link: &OfficeLink, request: v1::FindPeopleRequest) -> Result<v1::FoundPeople, Status> {
     // A client that did not find the user whom it has just created would create that user again.

@@ -66,6 +66,66 @@ fn no_year_passes_an_entry_on_and_none_erases_or_doubles_a_person() {
     assert!(confused * 20 <= years);
 }
 
+/// The PBX spells the names in its own ways and has one mailbox, and Entra has no extensions but that of the switchboard.
+#[test]
+fn the_suggested_pairs_undo_the_doubles_of_two_sources_that_share_no_key() {
+    let pbx = ImportOptions { source: RowSource::Pbx, ..ImportOptions::default() };
+    let domains = ["lab.test".to_owned()];
+    for seed in 0..test_inputs::cases(4, 200) {
+        let mut company =
+            Company::new(TestRng::from_seed(RngAlgorithm::ChaCha, &(seed as u64).to_le_bytes().repeat(4)));
+        let seated = company.employees.len();
+        company.apply(Event::JoinsWithoutNumber);
+        let employees = company.employees.clone();
+        let switchboard = employees[0].number.unwrap().to_string();
+        let mut export = Source::Pbx.list(&employees);
+        for (row, Employee { given_name, family_name, .. }) in export.iter_mut().zip(&employees).skip(1) {
+            let fields = row.fields.as_mut().unwrap();
+            fields.name = company.pick(&[
+                format!("{}. {family_name}", &given_name[..1]),
+                family_name.clone(),
+                format!("{family_name}, {given_name} (Sales)"),
+            ]);
+            fields.email = Some("info@mail.test".into());
+        }
+        let mut tenancy = stored(&empty(), plan(&empty(), export.clone(), &pbx));
+        for (place, employee) in employees.iter().enumerate() {
+            let number = (place == 0 || employee.number.is_none())
+                .then(|| crate::ScimNumber::Work(switchboard.clone()));
+            let user = ScimUser { number, ..Source::Entra.user(employee) };
+            tenancy =
+                stored(&tenancy, plan(&tenancy, vec![user.creation("lab.test")], &Source::Entra.options()));
+            if place == 0 {
+                tenancy = administrator(&tenancy, &switchboard);
+            }
+        }
+        assert_eq!(tenancy.catalogue.unpaired_in(&domains), (seated, seated - 1), "seed {seed}");
+
+        let unpaired = crate::unpaired_people(&tenancy, &domains);
+        let mut pairs = Vec::new();
+        for proto::v1::UnpairedPerson { person, suggestion } in unpaired.people {
+            let (Some(person), Some(entry)) = (person, suggestion) else { continue };
+            assert_eq!(person.department, entry.department, "seed {seed}");
+            pairs.push(proto::v1::PersonPair {
+                person: person.address,
+                person_id: person.id,
+                entry: entry.address,
+                entry_id: entry.id,
+            });
+        }
+        tenancy = applied(&tenancy, Kind::Renumber(editor(&tenancy).merge_pairs(&pairs).unwrap()));
+        while tenancy.catalogue.has_renumberings() {
+            tenancy = applied(&tenancy, Kind::FinishErasures(u64::MAX));
+        }
+
+        assert_eq!(unpaired.sharing_mail.len(), seated - 1, "seed {seed}");
+        assert_eq!(tenancy.catalogue.len(), employees.len(), "seed {seed}");
+        assert_eq!(tenancy.catalogue.unpaired_in(&domains), (1, 0), "seed {seed}");
+        assert_eq!(actions(&plan(&tenancy, export, &pbx)), vec!["same"; seated], "seed {seed}");
+        assert!(opens_role(&tenancy, &switchboard), "seed {seed}");
+    }
+}
+
 impl Year {
     fn new(seed: usize, sources: Vec<Source>) -> Year {
         let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &(seed as u64).to_le_bytes().repeat(4));

@@ -1,0 +1,96 @@
+//! `vedette ctl people pairs`: the people whom two sources may have added twice.
+
+use http_api::json::{PersonCard, PersonPair, PersonPairs, UnpairedPeople, UnpairedPerson};
+use http_api::routes;
+
+use crate::client::Client;
+use crate::failure::Failure;
+use crate::output::Output;
+use crate::table::Align::{Left, Whole};
+use crate::table::{Table, printable};
+use crate::view::or_dash;
+use crate::{names, terminal};
+
+/// The pairs in one request of the API.
+const MAX_PAIRS: usize = 100;
+
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// Merge these pairs, such as anna.berg=101
+    #[arg(value_name = "PERSON=NUMBER")]
+    pairs: Vec<String>,
+    /// Merge all suggested pairs
+    #[arg(long, conflicts_with = "pairs")]
+    accept: bool,
+    /// Do not ask
+    #[arg(long, short)]
+    yes: bool,
+}
+
+pub async fn run(client: &Client, args: Args, out: &mut Output<'_>) -> Result<(), Failure> {
+    let mut pairs: Vec<PersonPair> = Vec::new();
+    let mut shown = String::new();
+    for typed in &args.pairs {
+        let Some((person, entry)) = typed.rsplit_once('=') else {
+            return Err(Failure::Usage(format!("{typed:?} is no pair: write it as anna.berg=101")));
+        };
+        let person = names::address(client, person.to_owned()).await?;
+        shown += &printable(&format!("{person} and {entry}"));
+        shown.push('\n');
+        pairs.push(PersonPair { person, entry: entry.to_owned(), ..PersonPair::default() });
+    }
+    if pairs.is_empty() {
+        let mut unpaired = client.call(routes::PAIRS.at([])).await?;
+        if !args.accept {
+            return out.answer(&unpaired, list);
+        }
+        unpaired.people.retain(|row| row.suggestion.is_some());
+        pairs.extend(unpaired.people.iter().filter_map(UnpairedPerson::suggested_pair));
+        shown = people_table(&unpaired.people);
+    }
+    if !args.yes && !pairs.is_empty() {
+        terminal::confirm(&format!("{}\n\nMerge these pairs? This cannot be undone.", shown.trim_end()))?;
+    }
+    for part in pairs.chunks(MAX_PAIRS) {
+        client.call(routes::MERGE_PAIRS.body(&PersonPairs { pairs: part.to_vec() })).await?;
+    }
+    out.answer(&PersonPairs { pairs }, |merged| format!("pairs merged: {}", merged.pairs.len()))
+}
+
+fn list(unpaired: &UnpairedPeople) -> String {
+    let mut parts = vec![format!("People without a number: {}", unpaired.people_count)];
+    if !unpaired.people.is_empty() {
+        parts.push(people_table(&unpaired.people));
+    }
+    parts.push(format!("Numbers without a person: {}", unpaired.entries_count));
+    if !unpaired.people.is_empty() && !unpaired.entries.is_empty() {
+        parts.push(cards_table(&unpaired.entries));
+        parts.push("--accept merges all suggestions, and PERSON=NUMBER any other pair.".to_owned());
+    }
+    if !unpaired.sharing_mail.is_empty() {
+        parts.push(
+            "These people share a mail address, which log-ins and connectors use for at most one of them:"
+                .to_owned(),
+        );
+        parts.push(cards_table(&unpaired.sharing_mail));
+    }
+    parts.iter().map(|part| part.trim_end()).collect::<Vec<_>>().join("\n\n")
+}
+
+fn people_table(people: &[UnpairedPerson]) -> String {
+    let mut table =
+        Table::new([("PERSON", Whole), ("NAME", Left), ("SUGGESTION", Whole), ("ITS NAME", Left)]);
+    for UnpairedPerson { person, suggestion } in people {
+        let entry = suggestion.clone().unwrap_or_default();
+        table.row([person.address.clone(), person.name.clone(), entry.address, entry.name].map(or_dash));
+    }
+    table.render()
+}
+
+fn cards_table(cards: &[PersonCard]) -> String {
+    let mut table = Table::new([("ADDRESS", Whole), ("NAME", Left), ("MAIL ADDRESS", Whole)]);
+    for card in cards {
+        table.row([card.address.clone(), card.name.clone(), card.email.clone()].map(or_dash));
+    }
+    table.render()
+}
