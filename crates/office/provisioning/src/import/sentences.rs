@@ -1,8 +1,8 @@
 //! The words for the outcome of a row. The page, `ctl`, the API and SCIM all show these, so that a question reads the same at each door.
 
-use catalogue::role_name;
 use catalogue::succession::{has_id, has_left, is_extension, is_name};
-use proto::v1::{Person, Role, RowQuestion, SourceKind};
+use catalogue::{person_card, role_name};
+use proto::v1::{Person, PersonCard, Role, RowQuestion, SourceKind};
 
 use super::rows::{Event, Question, Row, Skip, Wait};
 
@@ -31,6 +31,8 @@ pub(super) fn question(row: &Row, name: &str, Question { person, event, holder }
             let state = if has_left(person) { ", who has left" } else { "" };
             let mail = if row.has_other_mail(person) {
                 format!(", with {} in place of {}", row.fields.email(), person.email)
+            } else if row.has_first_mail(person) {
+                format!(", and adds the mail address {}", row.fields.email())
             } else {
                 String::new()
             };
@@ -51,7 +53,23 @@ pub(super) fn question(row: &Row, name: &str, Question { person, event, holder }
     if !holder.is_empty() {
         text += &format!(" With either answer {holder} may lose {number}.");
     }
-    RowQuestion { event: event_name.to_owned(), text, address: person.address.clone(), may_be_same }
+    let card = PersonCard {
+        address: if row.has_number() { row.sent_address().to_owned() } else { String::new() },
+        name: row.fields.name().to_owned(),
+        department: row.fields.department().to_owned(),
+        email: row.fields.email().to_owned(),
+        role: if row.gives_role() { row.fields.role().to_owned() } else { String::new() },
+        ..PersonCard::default()
+    };
+    RowQuestion {
+        event: event_name.to_owned(),
+        text,
+        address: person.address.clone(),
+        may_be_same,
+        stored: Some(person_card(person)),
+        listed: Some(card),
+        holder: holder.clone(),
+    }
 }
 
 /// Returns why a row without a question of its own waits.

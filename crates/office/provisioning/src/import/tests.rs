@@ -215,6 +215,16 @@ fn another_name_at_a_desk_is_a_question_that_names_both() {
 }
 
 #[test]
+fn a_question_about_a_namesake_shows_what_differs() {
+    let tenancy = import(&empty(), &["101,Tom Berg,tom"]);
+
+    let question = preview(&tenancy, &["101,Tom Berg,berg"]).rows.remove(0).question.unwrap();
+
+    let mails = [question.stored, question.listed].map(|card| card.unwrap().email);
+    assert_eq!(mails, ["tom@mail.test", "berg@mail.test"]);
+}
+
+#[test]
 fn an_address_book_doubles_no_person_of_a_pbx_without_mail_addresses() {
     let tenancy = administrator(&import(&empty(), &["101,Anna", "102,Ben", "103,Cy"]), "101");
     let mut book = rows(&["+4312345101,Anna,anna", "+4312345102,Ben,ben", "cy,Cy,cy"]);

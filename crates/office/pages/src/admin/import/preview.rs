@@ -91,6 +91,19 @@ pub struct PreviewRow {
     was_asked: bool,
 }
 
+/// The stored person or the new entry of a question.
+pub struct QuestionCard {
+    pub title: &'static str,
+    /// Those that have a value.
+    pub facts: Vec<CardFact>,
+}
+
+pub struct CardFact {
+    pub label: &'static str,
+    pub value: String,
+    pub differs: bool,
+}
+
 /// The people who are missing, or those with disabled accounts.
 pub struct AbsentGroup {
     pub is_disabled: bool,
@@ -282,9 +295,54 @@ impl PreviewRow {
     /// Returns the question, or why the row waits without a question.
     pub fn text(&self) -> String {
         match &self.planned.question {
+            // The cards say more than a sentence that may only repeat one name.
+            Some(question) if question.event == "uncertain" && question.stored.is_some() => {
+                let mut text =
+                    "These two entries have something in common. Is this the same person?".to_owned();
+                if !question.holder.is_empty() {
+                    text += &format!(" With either answer {} may lose the number.", question.holder);
+                }
+                text
+            }
             Some(question) => question.text.clone(),
             None => format!("{} at {}: {}", self.planned.name, self.planned.address, self.planned.detail),
         }
+    }
+
+    /// Returns whether `detail` says more than the question.
+    pub fn has_detail(&self) -> bool {
+        self.planned.question.as_ref().is_some_and(|question| question.text != self.planned.detail)
+    }
+
+    /// Returns the two cards of the question; none if the row has no question.
+    pub fn cards(&self) -> Vec<QuestionCard> {
+        let Some(v1::RowQuestion { stored: Some(stored), listed: Some(listed), .. }) = &self.planned.question
+        else {
+            return Vec::new();
+        };
+        let mut cards = vec![
+            QuestionCard { title: "Stored", facts: Vec::new() },
+            QuestionCard { title: "New", facts: Vec::new() },
+        ];
+        for (label, old, new) in [
+            ("Name", stored.name.as_str(), listed.name.as_str()),
+            ("Number", stored.address.as_str(), listed.address.as_str()),
+            ("Mail address", stored.email.as_str(), listed.email.as_str()),
+            ("Department", stored.department.as_str(), listed.department.as_str()),
+            ("Role", stored.role.as_str(), listed.role.as_str()),
+            (
+                "State",
+                if stored.has_left { "has left" } else { "" },
+                if stored.has_left { "listed again" } else { "" },
+            ),
+        ] {
+            // An empty cell keeps the stored value, and so is no difference.
+            let differs = !new.is_empty() && old != new;
+            for (card, value) in cards.iter_mut().zip([old, new]).filter(|(_, value)| !value.is_empty()) {
+                card.facts.push(CardFact { label, value: value.to_owned(), differs });
+            }
+        }
+        cards
     }
 
     /// Returns the answers that have an effect on the row. `sender` is the address of the administrator, whom no import displaces.
