@@ -160,7 +160,8 @@ pub const ASKED_METHOD: &str = "Vedette-Method";
 pub const PHONES: &str = "REGISTER";
 /// In the question about a call: an address that the call has visited, and to which it must not be forwarded.
 pub const VISITED: &str = "Vedette-Visited";
-/// In the answer about phones: the user has last registered through a dispatcher, and has no phone at present.
+/// In the answer about phones: the user has last registered through a dispatcher, and has no phone at present. In the answer to
+/// [`RequestOrigin::recipient_question`] also: the user refuses the sender's messages at present.
 pub const USER_IS_OFF: &str = "Vedette-Off";
 /// In a ping: one of [`UdpListeners::absent`]. The present listeners are Contacts.
 const ABSENT: &str = "Vedette-Absent";
@@ -202,7 +203,12 @@ impl RequestOrigin {
     }
 
     pub fn phones_question(&self, user: &str, call_id: &str) -> Bytes {
-        self.request("OPTIONS", user, (user, user), call_id, 1).header(ASKED_METHOD, PHONES).finish()
+        self.recipient_question(user, user, call_id)
+    }
+
+    /// Writes the question about the phones of a user, for a message that the upstream has accepted from `sender`.
+    pub fn recipient_question(&self, sender: &str, user: &str, call_id: &str) -> Bytes {
+        self.request("OPTIONS", user, (sender, user), call_id, 1).header(ASKED_METHOD, PHONES).finish()
     }
 
     /// `source` names the call among the user's sources. Without a document the call has ended.

@@ -113,6 +113,7 @@ impl PbxSide {
 
     pub(super) fn try_phone(&mut self, request: &Request, cx: &mut Context) -> Result<(), ProxyRefusal> {
         let now = cx.now;
+        self.note_message_for_phone(request);
         let Request { key, message, from, caller, .. } = request;
         let recorded = request.phone.ok_or(ProxyRefusal::NoPhone)?;
         let phone = &self.moved_dialogs.present_flow(message, recorded);
@@ -180,6 +181,7 @@ impl PbxSide {
         if response.method() == Method::Options {
             self.observe_phones(cx, |phones| phones.answered_probe(branch.key, from, now));
         }
+        self.note_response_of_phone(branch.key, response);
         let is_direct = branch.towards == Towards::OtherPhone;
         if is_direct {
             self.moved_dialogs.record_response(branch.key, response);

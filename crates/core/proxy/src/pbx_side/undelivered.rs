@@ -1,6 +1,8 @@
 //! Messages that the upstream does not deliver. They go to the managers, which keep them until a phone of the user registers.
 //!
-//! Some kinds of PBX answer 202 before they look for a phone. The sender gets that 202 unless a manager knows that the user is off.
+//! Some kinds of PBX answer 202 before they look for a phone. The sender gets that 202 unless a manager knows that the user is off, or
+//! refuses the message. Such a PBX then sends the message on once, and ignores the response. If it sends the message through this
+//! dispatcher and no phone answers, the managers get the message too.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,14 +10,16 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use limits::Cache;
-use placement::timeouts;
+use placement::{PresentityKey, timeouts};
 use sip::control::{Location, Onward, USER_IS_OFF};
+use sip::transaction::TRANSACTION_LIFETIME;
 use sip::{Instant, Message, Method, PbxKind, Uri};
 
 use super::{Context, PbxSide};
 use crate::branch::Key;
 use crate::contact::listening_address;
 use crate::forward;
+use crate::incoming::Request;
 use crate::local_addresses::{Flow, LocalAddresses};
 use crate::observer::phones;
 use crate::pending_requests::Relayed;
@@ -36,11 +40,24 @@ pub(super) struct Undelivered {
     challenged: Cache<String, ()>,
     /// Each 202 with its deadline and flow, while a manager is asked about the recipient. The question has the key of the message.
     accepted: BTreeMap<Key, (Instant, Flow, Bytes)>,
+    /// The messages whose sender has the 202 of such a PBX, each with the time by which a phone must have answered.
+    unconfirmed: BTreeMap<Key, Instant>,
+    /// The [`fingerprint`] of each message of an upstream that was sent to a phone.
+    sent_on: Cache<Key, u64>,
+    /// Whether any phone has answered such a message, by its fingerprint.
+    is_answered: Cache<u64, bool>,
 }
 
 impl Undelivered {
     pub fn new() -> Undelivered {
-        Undelivered { sent: Cache::new(WAITING), challenged: Cache::new(WAITING), accepted: BTreeMap::new() }
+        Undelivered {
+            sent: Cache::new(WAITING),
+            challenged: Cache::new(WAITING),
+            accepted: BTreeMap::new(),
+            unconfirmed: BTreeMap::new(),
+            sent_on: Cache::new(WAITING),
+            is_answered: Cache::new(WAITING),
+        }
     }
 }
 
@@ -61,7 +78,39 @@ impl PbxSide {
             && is_first()
             && is_served();
         if let Some(undelivered) = self.undelivered.as_mut().filter(|_| is_keepable) {
+            // The answer to an earlier message with the same text says nothing about this message.
+            if undelivered.sent.peek(&key).is_none()
+                && let Some(recipient) = local.user_of(request.request_uri())
+            {
+                undelivered.is_answered.remove(&fingerprint(&recipient, request));
+            }
             undelivered.sent.insert(key, relayed.clone());
+        }
+    }
+
+    /// Remembers a message that the rules of its recipient have let pass to a phone.
+    pub(super) fn note_message_for_phone(&mut self, request: &Request) {
+        if request.message.method() == Method::Message
+            && let Some(undelivered) = &mut self.undelivered
+            && let Some(recipient) = &request.user
+        {
+            let fingerprint = fingerprint(recipient, &request.message);
+            undelivered.sent_on.insert(request.key, fingerprint);
+            // Another phone of the user may have answered already.
+            undelivered.is_answered.get_or_default(fingerprint);
+        }
+    }
+
+    /// Takes the response of a phone. A phone that refuses the content of a message would refuse the kept message too.
+    pub(super) fn note_response_of_phone(&mut self, key: Key, response: &Message) {
+        if response.method() == Method::Message
+            && response
+                .status()
+                .is_some_and(|status| status >= 200 && !matches!(status, 408 | 430 | 480 | 503))
+            && let Some(undelivered) = &mut self.undelivered
+            && let Some(fingerprint) = undelivered.sent_on.remove(&key)
+        {
+            undelivered.is_answered.insert(fingerprint, true);
         }
     }
 
@@ -80,19 +129,22 @@ impl PbxSide {
                 .is_some_and(PbxKind::drops_accepted_messages);
         let Some(undelivered) = self.undelivered.as_mut().filter(|_| may_be_dropped) else { return false };
         let key = branch.key;
-        let recipient = undelivered
-            .sent
-            .peek(&key)
-            .and_then(|sent| cx.presence.local.user_of(sent.request.request_uri()));
+        let Some(sent) = undelivered.sent.peek(&key).cloned() else { return false };
+        let local = &cx.presence.local;
+        let recipient = local.user_of(sent.request.request_uri());
         let Some(recipient) = recipient.filter(|_| undelivered.accepted.len() < WAITING) else {
             return false;
         };
+        // Without call rules this dispatcher delivers every message, so the manager must not report a refusal.
+        let from = sent.request.from().ok().filter(|_| self.incoming.is_some());
+        let sender = from.and_then(|from| local.user_of(from.uri)).unwrap_or_else(|| recipient.clone());
         undelivered.accepted.entry(key).or_insert((
             cx.now + RECIPIENT_TIMEOUT,
             branch.back,
             forward::without_via(response),
         ));
-        let question = cx.presence.origin(key).phones_question(&recipient.uri(), response.call_id());
+        let question =
+            cx.presence.origin(key).recipient_question(&sender.uri(), &recipient.uri(), response.call_id());
         if !self.send_own_request(key, question, cx) {
             self.finish_message(key, None, cx);
         }
@@ -104,13 +156,27 @@ impl PbxSide {
         self.undelivered.as_ref().is_some_and(|undelivered| undelivered.accepted.contains_key(&key))
     }
 
-    /// Sends each 202 about whose recipient no manager has answered in time.
+    /// Sends each 202 about whose recipient no manager has answered in time, and hands back the messages that no phone has answered.
     pub(super) fn recipient_timeout(&mut self, cx: &mut Context) {
         let waiting = self.undelivered.iter().flat_map(|undelivered| &undelivered.accepted);
         let overdue: Vec<_> = waiting.filter(|(_, (due, ..))| *due <= cx.now).map(|(key, _)| *key).collect();
         for key in overdue {
             cx.presence.pending.answered(key, cx.now);
             self.finish_message(key, None, cx);
+        }
+
+        let Some(undelivered) = &mut self.undelivered else { return };
+        let mut lost = Vec::new();
+        for (key, _) in undelivered.unconfirmed.extract_if(.., |_, due| *due <= cx.now) {
+            let Some(sent) = undelivered.sent.peek(&key) else { continue };
+            let Some(recipient) = cx.presence.local.user_of(sent.request.request_uri()) else { continue };
+            // Without an entry the upstream has sent the message another way, and a kept message would arrive twice.
+            if undelivered.is_answered.peek(&fingerprint(&recipient, &sent.request)) == Some(&false) {
+                lost.push(key);
+            }
+        }
+        for key in lost {
+            self.hands_back_message(key, 408, cx);
         }
     }
 
@@ -126,8 +192,14 @@ impl PbxSide {
                 .all(|phone| self.is_closed(phone, cx) && !self.may_reconnect(phone, cx.presence));
         let is_off = are_closed || answer.is_some_and(|answer| answer.extension(USER_IS_OFF).is_some());
         // The message takes the way of a message that the upstream has refused.
-        if !is_off || !self.hands_back_message(key, 480, cx) {
-            cx.respond(&sender, response);
+        if is_off && self.hands_back_message(key, 480, cx) {
+            return;
+        }
+        cx.respond(&sender, response);
+        if let Some(undelivered) = &mut self.undelivered
+            && undelivered.unconfirmed.len() < WAITING
+        {
+            undelivered.unconfirmed.insert(key, cx.now + TRANSACTION_LIFETIME);
         }
     }
 
@@ -162,6 +234,12 @@ impl PbxSide {
         self.hand_back(&relayed.request, &relayed.from, sender, cx);
         true
     }
+}
+
+/// Returns what a message shares with the new request in which a PBX sends it on. The PBX writes its own Call-ID, and may change From.
+fn fingerprint(recipient: &PresentityKey, message: &Message) -> u64 {
+    let body = message.body();
+    placement::hash(&[recipient.as_str().as_bytes(), body.trim_ascii()].join(&b'\n'))
 }
 
 /// Returns what a message shares with its repetition after a challenge. The Call-ID alone is not enough, because the upstream may refuse

@@ -133,7 +133,10 @@ impl Decisions {
     fn proceed(&mut self, cx: &mut Context<'_>, id: QuestionId, question: Question) {
         let Question { called, caller, topic, .. } = &question;
         if let (Topic::Phones, Asker::Dispatcher { link, request, to_tag }) = (topic, &question.asker) {
-            let bytes = onward::phones_response(cx, called, request, to_tag);
+            // A question without a sender has the user in From.
+            let has_sender = request.to().is_ok_and(|to| to.uri != caller.as_str());
+            let refuses_sender = has_sender && refuses_now(cx, called, caller);
+            let bytes = onward::phones_response(cx, called, refuses_sender, request, to_tag);
             return cx.outbox.push(AgentOutput::Respond { link: *link, bytes });
         }
         // Under another address the caller may ring through, or be the target of a forward.

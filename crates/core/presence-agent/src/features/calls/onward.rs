@@ -62,11 +62,14 @@ impl CallRequest {
 pub(crate) fn phones_response(
     cx: &Context<'_>,
     user: &PresentityKey,
+    refuses_sender: bool,
     question: &Message,
     to_tag: &str,
 ) -> Bytes {
     let onward = phones(cx, user);
-    if cx.shard.presentity(user).is_some_and(is_off) {
+    // A phone that has not registered through a dispatcher gets the message from its PBX, whatever the rules say.
+    let is_refused = refuses_sender && !onward.phones.is_empty();
+    if is_refused || cx.shard.presentity(user).is_some_and(is_off) {
         onward.response_for_off(question, to_tag)
     } else {
         onward.response(question, to_tag)

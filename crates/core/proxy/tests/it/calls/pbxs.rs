@@ -299,6 +299,33 @@ fn a_message_that_the_pbx_accepts_goes_to_the_managers_only_if_the_user_is_off()
 }
 
 #[test]
+fn a_message_that_the_pbx_sends_on_goes_to_the_managers_only_if_no_phone_answers() {
+    for (answer, is_kept) in [(Some(200), false), (Some(415), false), (Some(480), true), (None, true)] {
+        let mut lab = Lab::with_entry(1, AddedUpstream { kind: Some(PbxKind::Asterisk), ..entry(PBX) });
+        let (register, _) = lab.register(udp(PHONE));
+        lab.receive(&request("MESSAGE", "sip:alice@lab.test", "bob@lab.test", ""), udp(EDGE));
+        lab.answer_as_upstream(202);
+        let question = lab.sent.to_managers.pop().unwrap();
+        assert_eq!(question.from().unwrap().uri, "sip:bob@lab.test");
+        lab.answer_as_manager(
+            Onward { user: "alice@lab.test".into(), phones: vec![] }.response(&question, "m"),
+        );
+
+        lab.receive(&request("MESSAGE", contact(&register), "bob@lab.test", ""), udp(PBX));
+        let question = lab.sent.to_managers.pop().unwrap();
+        lab.answer_as_manager(ResponseWriter::new(&question, 200).to_tag("m").finish());
+        let (_, sent_on) = lab.sent.to_phones.pop().unwrap();
+        if let Some(status) = answer {
+            lab.receive(&parse(ResponseWriter::new(&sent_on, status).to_tag("p").finish()), udp(PHONE));
+        }
+        lab.proxy.handle_timeout(Instant(34_000), &mut lab.sent);
+
+        let has_message = lab.sent.to_managers.iter().any(|request| request.method() == Method::Message);
+        assert_eq!(has_message, is_kept, "{answer:?}");
+    }
+}
+
+#[test]
 fn the_202_of_another_kind_is_final() {
     let mut lab = Lab::with_entry(1, AddedUpstream { kind: Some(PbxKind::Kamailio), ..entry(PBX) });
     lab.receive(&request("MESSAGE", "sip:bob@lab.test", "alice@lab.test", ""), udp(PHONE));
