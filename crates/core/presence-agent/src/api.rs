@@ -327,7 +327,7 @@ pub struct SetSource {
 
 #[derive(Clone, Debug, Default)]
 pub struct SourceState {
-    /// `None` publishes only the contacts.
+    /// `None` publishes only the contacts and the note.
     pub status: Option<Status>,
     pub note: Option<String>,
     /// Other addresses at which the presentity can be reached.

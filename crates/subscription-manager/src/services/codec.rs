@@ -94,7 +94,7 @@ pub fn set_source(
     let contacts = request.contacts.iter().map(|contact| (contact.uri.as_str(), contact.priority));
     let contacts = AltContact::list(contacts).map_err(|error| error.to_string())?;
     let status = match request.status.as_str() {
-        "" if !contacts.is_empty() || request.mailbox.is_some() => None,
+        "" if !contacts.is_empty() || !request.note.is_empty() || request.mailbox.is_some() => None,
         name => Some(status(name)?),
     };
     if request.note.len() > MAX_NOTE {

@@ -97,14 +97,14 @@ pub fn check_publication(request: &v1::PublishRequest) -> ApiResult<()> {
     }
     check_note(&request.note)?;
     lifetime(request.expires.into())?;
-    let is_empty = request.status.is_empty() && request.contacts.is_empty();
-    if request.mailbox.is_some() && !(is_empty && request.note.is_empty()) {
+    let is_empty = request.status.is_empty() && request.contacts.is_empty() && request.note.trim().is_empty();
+    if request.mailbox.is_some() && !is_empty {
         let hint = "set the mailbox and the status as two sources";
         return Err(ApiError::bad_request("a source has a mailbox and a status", hint));
     }
     if is_empty && request.mailbox.is_none() {
-        let hint = "give a status such as away, or contacts, or both";
-        return Err(ApiError::bad_request("a source needs a status or contacts", hint));
+        let hint = "give a status such as away, contacts or a note";
+        return Err(ApiError::bad_request("a source needs a status or contacts, or a note", hint));
     }
     if request.contacts.len() > MAX_CONTACTS {
         let error = format!("there are {} contacts", request.contacts.len());

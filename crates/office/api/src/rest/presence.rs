@@ -75,7 +75,7 @@ pub async fn set_source(
     sent: Sent<json::SetSource>,
 ) -> JsonReply<json::SourceChanged> {
     let presentity = service.addresses.presentity(&uri)?;
-    let hint = r#"send {"status": "away", "note": "Lunch", "expires": 3600, "contacts": [{"uri": "tel:+4930123456", "priority": 0.8}]}; a status or contacts are needed"#;
+    let hint = r#"send {"status": "away", "note": "Lunch", "expires": 3600, "contacts": [{"uri": "tel:+4930123456", "priority": 0.8}]}; a status, contacts or a note are needed"#;
     let set = body(sent, hint)?;
     let expires = lifetime(set.expires)?;
     let request = v1::PublishRequest {

@@ -107,12 +107,12 @@ pub struct Watcher {
     pub tenant: String,
 }
 
-/// A status, contacts, or both; or a mailbox. An unknown field is refused, because with a misspelt `expires`
+/// Any of a status, a note and contacts; or a mailbox. An unknown field is refused, because with a misspelt `expires`
 /// the source would never expire.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SetSource {
-    /// A status name: `available`, `away`, `busy`, `donotdisturb`, ... Empty or absent: only `contacts` are set.
+    /// A status name: `available`, `away`, `busy`, `donotdisturb`, ... Empty or absent: only `note` and `contacts` are set.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub status: String,
     /// At most 1,024 bytes.

@@ -316,7 +316,7 @@ async fn an_invalid_source_is_refused_with_the_reason_and_changes_nothing() {
         (json!({"status": "confused"}), 400, "confused", ""),
         (json!({"status": "away"}), 409, "maximum of 32 sources", ""),
         (json!({}), 400, "needs a status or contacts", ""),
-        (json!({"note": "here"}), 400, "needs a status or contacts", ""),
+        (json!({"note": " "}), 400, "needs a status or contacts", ""),
         (json!({"contacts": [contact(1.2)]}), 400, "1.2", "1 the highest"),
         (json!({"contacts": [contact(-0.1)]}), 400, "-0.1", "1 the highest"),
         (json!({"contacts": vec![contact(0.0); 9]}), 400, "9 contacts", "at most 8"),
