@@ -23,6 +23,7 @@ use presence::document_summary::summarize;
 use presence::format::dialog_info;
 use presence::format::message_summary::MessageSummary;
 use presence::package::{self, Package};
+use presence::position::Position;
 use presence::status::{Status, without_pbx_words};
 use recount::Recount;
 use sip::remote::SubscriberTag;
@@ -77,6 +78,9 @@ struct Known {
     aliases: BTreeSet<PresentityKey>,
     watched: Watched,
     is_in_list: bool,
+    /// The user's choice of do not disturb that the PBX has had too, and the address at the PBX. The sources of a PBX end with its link, so
+    /// only this shows afterwards that the user has ended that choice at the PBX.
+    shared_choice: Option<(Position, PresentityKey)>,
     count_watchers_at: Instant,
     /// At the last visit: whether the user had a binding, and how many addresses had a phone by the control link.
     registered: (bool, usize),

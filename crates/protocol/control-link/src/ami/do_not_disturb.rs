@@ -34,9 +34,10 @@ const FAMILY: &str = "DND";
 const UNMARKED: &str = "NOT_INUSE";
 
 impl DoNotDisturb {
-    /// Handles a complete list.
-    pub fn forget(&mut self) {
-        self.steps.clear();
+    /// Handles a complete list. The first list of a connection keeps [`Step::Set`]: the user may have ended do not disturb at the PBX
+    /// while the link was down, and the wish cannot have followed yet.
+    pub fn forget(&mut self, is_first_list: bool) {
+        self.steps.retain(|_, step| is_first_list && *step == Step::Set);
     }
 
     /// Takes the state that the PBX has reported. `device` is that of the user's lamp.

@@ -28,6 +28,8 @@ type MemberKey = (String, String, String);
 struct Member {
     is_paused: bool,
     reason: String,
+    /// The PBX has dropped `reason`.
+    has_lost_reason: bool,
     paused_at: Option<Timestamp>,
     logged_in_at: Option<Timestamp>,
     /// An event has named the member since the last list.
@@ -82,6 +84,7 @@ impl Queues {
             member.reason = shortened(&unescaped(event.get("PausedReason")), MAX_REASON);
             member.paused_at = time(event.get("LastPause"));
         }
+        member.has_lost_reason = has_lost_reason;
         member.is_paused = is_paused;
         member.logged_in_at = time(event.get("LoginTime"));
         member.is_listed = true;
@@ -128,8 +131,10 @@ impl Queues {
             // The PBX may not have reported the opposite value yet.
             let is_paused = std::mem::replace(&mut member.asked, wanted).unwrap_or(member.is_paused);
             let action = Action::new("QueuePause").with("Queue", queue).with("Interface", interface);
+            // Give the PBX the reason again. It is all that tells the next hub, or this one after a restart, whose pause this is.
+            let needs_reason = std::mem::take(&mut member.has_lost_reason) && member.has_own_pause();
             match wanted {
-                Some(true) if !is_paused => {
+                Some(true) if !is_paused || needs_reason => {
                     actions.push(action.with("Paused", "true").with("Reason", OWN_REASON))
                 }
                 Some(false) if is_paused => actions.push(action.with("Paused", "false")),

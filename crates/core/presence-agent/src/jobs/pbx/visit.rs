@@ -9,6 +9,7 @@ use placement::{PresentityKey, timeouts};
 use presence::document_summary::summarize;
 use presence::format::dialog_info;
 use presence::package;
+use presence::position::Position;
 use presence::status::Status;
 use proto::v1;
 use proto::v1::command::Kind;
@@ -89,8 +90,11 @@ impl Job for PbxSources {
             self.follow_registrations(key, &mut known, cx);
         }
         self.drop_outdated_mailboxes(key, &mut known, cx);
-        let correction =
-            self.ended_choice(key, &known, cx).or_else(|| self.correction(key, &known, pbx.as_deref(), cx));
+        let mut correction = self.ended_choice(key, &known, cx);
+        if correction.is_none() {
+            known.shared_choice = self.shared_choice(key, &known, cx);
+            correction = self.correction(key, &known, pbx.as_deref(), cx);
+        }
 
         if correction.is_some() {
             known.proposed_until = now + COMMAND_TIME;
@@ -102,7 +106,7 @@ impl Job for PbxSources {
         }
         let has_sources = cx.shard.presentity(key).is_some_and(has_own_sources);
         let may_be_inherited = has_sources && self.inherits(now);
-        let is_kept = is_needed || has_sources || now < known.proposed_until;
+        let is_kept = is_needed || has_sources || known.shared_choice.is_some() || now < known.proposed_until;
         let next = if is_needed && !may_be_inherited {
             known.ask_at.min(known.count_watchers_at) - now
         } else {
@@ -230,9 +234,13 @@ impl PbxSources {
         let mut reporting = aliases
             .chain([(key, known)])
             .filter(|(_, known)| known.may_end_choice && known.reported.contains_key(package::PRESENCE));
-        let has_ended = reporting.any(|(address, known)| {
+        let has_ended = reporting.any(|(address, of_address)| {
             let stored = user.sources.get(&ami_source(address, package::PRESENCE));
-            stored.is_some_and(|stored| is_do_not_disturb(&stored.document)) && !known.has_do_not_disturb()
+            let was_shared = known.shared_choice.as_ref().is_some_and(|(at, shared_at_address)| {
+                shared_at_address == address && last_choice(user).is_some_and(|choice| choice.at == *at)
+            });
+            let was_on = was_shared || stored.is_some_and(|stored| is_do_not_disturb(&stored.document));
+            was_on && !of_address.has_do_not_disturb()
         });
         if !has_ended {
             return None;
@@ -246,6 +254,29 @@ impl PbxSources {
             repeat_key: new_idempotency_key(cx),
             ..v1::SetSource::default()
         })
+    }
+
+    /// Returns the next value of `Known::shared_choice`, which stays while the link reports nothing.
+    fn shared_choice(
+        &self,
+        key: &PresentityKey,
+        known: &Known,
+        cx: &Context<'_>,
+    ) -> Option<(Position, PresentityKey)> {
+        let chosen_at = || {
+            let choice = last_choice(cx.shard.presentity(key)?)?;
+            (choice.status == Status::DoNotDisturb).then_some(choice.at)
+        };
+        if let Some((at, address)) = &known.shared_choice {
+            let of_address = if address == key { Some(known) } else { self.names.get(address) };
+            if of_address.is_none_or(|of_address| !of_address.reported.contains_key(package::PRESENCE)) {
+                return known.shared_choice.clone().filter(|_| chosen_at() == Some(*at));
+            }
+        }
+        let aliases = known.aliases.iter().filter_map(|alias| Some((alias, self.names.get(alias)?)));
+        let (address, _) =
+            aliases.chain([(key, known)]).find(|(_, of_address)| of_address.has_do_not_disturb())?;
+        Some((chosen_at()?, address.clone()))
     }
 
     /// Returns the next command that makes the sources of a user equal to the states at the PBX.

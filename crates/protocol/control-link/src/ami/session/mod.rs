@@ -380,6 +380,7 @@ impl AmiSession {
                     .or_else(|| connection.diagnose(&self.settings))
                     .or_else(|| connection.leftovers(&self.settings));
                 let extensions = connection.extensions.count();
+                let is_first_list = connection.lists == 1;
                 if connection.complete_lists >= EARLY_LISTS && extensions > 0 && !connection.is_full {
                     let domain = self.settings.domain.clone();
                     let users =
@@ -389,7 +390,7 @@ impl AmiSession {
                 self.show_changes();
                 self.outputs.push_back(SessionOutput::Listed { extensions, warning });
                 self.lamps.forget();
-                self.do_not_disturb.forget();
+                self.do_not_disturb.forget(is_first_list);
                 self.wishes.check_all();
             }
             (Purpose::Presentation(call), _) => {
@@ -443,7 +444,10 @@ impl AmiSession {
         };
         for name in connection.extensions.take_changed() {
             self.do_not_disturb.follow(&name, &connection.extensions, &self.settings.dnd);
-            let may_end_choice = self.settings.shares_dnd && !self.do_not_disturb.is_off_by_link(&name);
+            // A PBX that starts lists the hints before it knows their devices, which ends no do not disturb.
+            let is_known = !connection.extensions.state_of(&self.settings.dnd.of(&name)).is_empty();
+            let may_end_choice =
+                self.settings.shares_dnd && is_known && !self.do_not_disturb.is_off_by_link(&name);
             if let Some(address) = address_of(&name, &self.settings.domain) {
                 let documents = connection.extensions.show(&name, &address, &self.settings);
                 let state = |(package, document)| SessionOutput::State {

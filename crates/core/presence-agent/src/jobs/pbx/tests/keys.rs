@@ -150,6 +150,28 @@ fn a_board_counts_as_a_watcher_also_for_the_next_leader_until_it_stops_reading()
 }
 
 #[test]
+fn a_note_alone_is_shown_and_ends_no_do_not_disturb() {
+    let mut office = beside(Pbx { remote: None, has_control_link: true, ..pbx() });
+    let presence = office.watch(BOB, DESK, "presence");
+    choose(&mut office, 1, Status::DoNotDisturb);
+    let change = SetSource {
+        presentity: key(DESK),
+        source: "portal:note".into(),
+        state: Some(SourceState { note: Some("Board meeting".into()), ..SourceState::default() }),
+        credentials: None,
+        write: Write::internal(),
+    };
+
+    office.input(Input::Api(ApiTicket(2), ApiRequest::SetSource(change)));
+    office.wait(1_000);
+
+    assert!(
+        office.shown(&presence).contains("Do not disturb")
+            && office.shown(&presence).contains("Board meeting")
+    );
+}
+
+#[test]
 fn the_end_of_do_not_disturb_at_the_pbx_ends_the_choice_only_if_the_link_says_so() {
     for may_end_choice in [true, false] {
         let mut office = beside(Pbx { remote: None, has_control_link: true, ..pbx() });
@@ -168,6 +190,32 @@ fn the_end_of_do_not_disturb_at_the_pbx_ends_the_choice_only_if_the_link_says_so
         }));
 
         assert_eq!(office.shown(&presence).contains("Do not disturb"), !may_end_choice);
+    }
+}
+
+#[test]
+fn an_end_at_the_pbx_during_the_loss_of_the_link_ends_the_choice_unless_the_user_has_chosen_again() {
+    for chooses_again in [false, true] {
+        let mut office = beside(Pbx { remote: None, has_control_link: true, ..pbx() });
+        let presence = office.watch(BOB, DESK, "presence");
+        report(&mut office, Status::Available);
+        choose(&mut office, 1, Status::DoNotDisturb);
+        report(&mut office, Status::DoNotDisturb);
+        office.input(Input::Job(JobInput::PbxUnreported(key(DESK).domain().to_owned())));
+        office.wait(10_000);
+        if chooses_again {
+            choose(&mut office, 2, Status::Away);
+            choose(&mut office, 3, Status::DoNotDisturb);
+        }
+
+        office.input(Input::Job(JobInput::PbxReported {
+            address: key(DESK),
+            package: package::PRESENCE,
+            document: Status::document(Some(Status::Available), &key(DESK).uri(), None, &[]).into(),
+            may_end_choice: true,
+        }));
+
+        assert_eq!(office.shown(&presence).contains("Do not disturb"), chooses_again);
     }
 }
 

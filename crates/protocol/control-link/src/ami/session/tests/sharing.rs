@@ -69,6 +69,22 @@ fn its_end_at_the_pbx_is_not_overwritten_while_the_wish_follows() {
 }
 
 #[test]
+fn its_end_during_the_loss_of_the_link_is_not_overwritten_while_the_wish_follows() {
+    let mut pbx = sharing();
+    pbx.wish(Status::DoNotDisturb, "");
+    pbx.session.disconnect();
+    for device in [LAMP, KEY] {
+        pbx.devices.insert(device.into(), "UNAVAILABLE".into());
+    }
+
+    pbx.connect();
+    pbx.wish(Status::DoNotDisturb, "");
+
+    assert_eq!(pbx.statuses("101").last(), Some(&Some(Status::Available)));
+    assert_eq!(pbx.devices[LAMP], "UNAVAILABLE");
+}
+
+#[test]
 fn a_mark_that_the_pbx_leaves_on_the_key_does_not_end_the_next_do_not_disturb() {
     let mut pbx = sharing();
     pbx.wish(Status::DoNotDisturb, "");
@@ -217,7 +233,12 @@ fn the_own_pause_ends_although_a_reload_has_dropped_its_reason() {
     pbx.event(&member("QueueMemberStatus", "400", Some("")));
     pbx.wish(Status::Available, "");
 
-    assert_eq!(pbx.actions("QueuePause", "Paused"), ["true", "false"]);
+    assert_eq!(pbx.actions("QueuePause", "Paused"), ["true", "true", "false"]);
+    assert_eq!(
+        pbx.actions("QueuePause", "Reason")[..2],
+        [reason.as_str(); 2],
+        "the next hub finds the reason at the PBX"
+    );
 }
 
 /// Passes a status that the user has chosen after the PBX reported do not disturb.
