@@ -167,6 +167,8 @@ impl Switch {
             && let Some(name) = self.change(&user)
         {
             name.has_do_not_disturb = is_on;
+            // The page lights the user's own lamp, and the feature code darkens only `dnd+101`. The lamp would remain as a call.
+            name.is_on &= is_on;
         }
     }
 

@@ -123,6 +123,17 @@ fn do_not_disturb_outlasts_the_call_of_its_feature_code_and_the_night_mode_is_no
 }
 
 #[test]
+fn do_not_disturb_that_the_page_has_set_ends_with_the_feature_code() {
+    let mut pbx = Pbx::connected(settings());
+    let lamp = |proto, from, state| json!({ "Event-Name": "PRESENCE_IN", "proto": proto, "from": from, "answer-state": state });
+
+    pbx.event(&lamp("sip", ANNA, "confirmed"));
+    pbx.event(&lamp("dnd", "dnd+101@acme.example", "terminated"));
+
+    assert_eq!(pbx.statuses(ANNA), [Some(Available), Some(Status::DoNotDisturb), Some(Available)]);
+}
+
+#[test]
 fn a_directory_that_lacks_a_registered_user_is_not_reported_as_complete() {
     let mut pbx = Pbx::connected(settings());
     pbx.answers.insert("api list_users domain acme.example", "199|a|acme.example|b\n".into());
