@@ -211,7 +211,7 @@ impl Caller {
     pub fn restrict_tile(&self, tile: &mut v1::Tile) {
         self.hide_other_parties(&tile.owner, &mut tile.calls);
         if self.hides_notes {
-            tile.notes.clear();
+            *tile = for_lobby(std::mem::take(tile));
         }
     }
 
@@ -267,6 +267,32 @@ impl Caller {
     pub fn user(peer: SocketAddr, account: PresentityKey) -> Caller {
         let (who, person) = (account.to_string(), Some(account.clone()));
         Caller { rights: Some(Rights::User(account)), person, who, ..Caller::at(peer) }
+    }
+}
+
+/// Returns the fields of a tile that a screen without notes shows. Visitors read such a screen, so a new field stays hidden until it is
+/// listed here.
+fn for_lobby(tile: v1::Tile) -> v1::Tile {
+    let agent = tile.agent.map(|agent| v1::PresentAgent {
+        queues: agent.queues,
+        is_paused: agent.is_paused,
+        since: agent.since,
+        ..v1::PresentAgent::default()
+    });
+    v1::Tile {
+        place: tile.place,
+        subscription_state: tile.subscription_state,
+        owner: tile.owner,
+        name: tile.name,
+        department: tile.department,
+        number: tile.number,
+        status: tile.status,
+        since: tile.since,
+        until: tile.until,
+        calls: tile.calls,
+        is_forwarded: tile.is_forwarded,
+        agent,
+        ..v1::Tile::default()
     }
 }
 
@@ -334,6 +360,25 @@ mod tests {
             caller.hide_other_parties("sip:alice@vedette.test", &mut calls);
 
             assert_eq!(calls[0].other_party.is_some(), sees, "{:?}", caller.rights);
+        }
+    }
+
+    #[test]
+    fn a_screen_without_notes_gets_neither_a_note_nor_the_reason_of_a_pause() {
+        let tile = |notes: &[&str], reason: &str| v1::Tile {
+            name: "Anna Berg".into(),
+            status: "away".into(),
+            notes: notes.iter().map(ToString::to_string).collect(),
+            agent: Some(v1::PresentAgent { is_paused: true, reason: reason.into(), ..Default::default() }),
+            ..v1::Tile::default()
+        };
+        let whole = tile(&["Ill"], "At the doctor");
+        for (hides_notes, expected) in [(true, tile(&[], "")), (false, whole.clone())] {
+            let mut shown = whole.clone();
+
+            Caller { hides_notes, ..guest() }.restrict_tile(&mut shown);
+
+            assert_eq!(shown, expected);
         }
     }
 
