@@ -22,6 +22,15 @@ pub enum ForwardTarget {
 impl ForwardTarget {
     /// Reads what a person wrote. [`FromStr`] reads a stored target.
     pub fn read(text: &str) -> Result<ForwardTarget, Reason> {
+        let target = ForwardTarget::read_notation(text)?;
+        let number = target.as_str().trim_start_matches("tel:");
+        if number.starts_with('+') && number.len() <= "+999".len() {
+            return Err(reasons::only_country().about(&quoted(text)).and(reasons::example(&"+4930123456")));
+        }
+        Ok(target)
+    }
+
+    fn read_notation(text: &str) -> Result<ForwardTarget, Reason> {
         let refusal = |bad: BadInput| bad.reason();
         let is_pattern =
             |number: &String| (number.starts_with('+') || number.starts_with("00")) && number.ends_with('*');
@@ -172,6 +181,16 @@ mod tests {
                     && error.contains("write") | error.contains("remove"),
                 "{error}"
             );
+        }
+    }
+
+    #[test]
+    fn a_country_code_alone_is_refused_unless_it_is_stored_already() {
+        for written in ["+49", "+420", "tel:+49"] {
+            let error = ForwardTarget::read(written).unwrap_err().to_string();
+
+            assert!(error.contains("is a country code without a number"), "{error}");
+            assert!(written.parse::<ForwardTarget>().is_ok(), "{written}");
         }
     }
 

@@ -256,8 +256,9 @@ pub fn split(text: &str) -> Result<Vec<Token>, Flaw> {
                 let number = token.parse().ok().filter(|_| token.len() <= 10);
                 tokens.push(Number(number.ok_or(reasons::large_number())?, token.len()));
             }
-            "from" | "on" | "at" | "every" => {}
-            "to" | "until" | "till" | "through" | "thru" => tokens.push(Mark('-')),
+            // The pages are also in German, whose users write "8 bis 17 Uhr".
+            "from" | "on" | "at" | "every" | "uhr" => {}
+            "to" | "until" | "till" | "through" | "thru" | "bis" => tokens.push(Mark('-')),
             "and" | "&" if matches!(tokens.last(), Some(Mark(','))) => {}
             "and" | "&" => tokens.push(Mark(',')),
             word if first.is_alphabetic() => tokens.push(Word(word.to_owned())),

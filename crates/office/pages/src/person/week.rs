@@ -90,9 +90,7 @@ fn weekly(line: &str) -> Option<(Hours, &str)> {
 fn read_times(row: &str) -> Result<String, String> {
     let refusal = || t("me-bad-times").with("value", notation::quoted(row)).to_string();
     let mut times = String::new();
-    // The notation is English, and German users write "8 bis 17 Uhr".
-    let english = row.to_lowercase().replace("bis", "-").replace("uhr", "");
-    for hours in Hours::read(&english).map_err(|_| refusal())? {
+    for hours in Hours::read(row).map_err(|_| refusal())? {
         let stored = hours.to_string();
         if !begins_with_time(&stored) {
             return Err(refusal());
@@ -142,6 +140,10 @@ mod tests {
     #[test]
     fn a_row_takes_german_times() {
         assert_eq!(read_times("8 bis 17 Uhr").unwrap(), "08:00-17:00");
+        assert_eq!(
+            Hours::read("24.12.2090 8-17 Uhr").unwrap(),
+            Hours::read("2090-12-24 08:00-17:00").unwrap()
+        );
     }
 
     #[test]
