@@ -1,50 +1,73 @@
-//! The domains whose PBX the managers do not reach, for a notice on the pages of users.
+//! The domains whose PBX the managers do not reach, so that the pages show an unknown status and a notice.
 //!
 //! The state of a link comes from all managers, so the pages of a process share one recent answer about all PBXs.
 
-use std::collections::BTreeMap;
-use std::convert::Infallible;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use api::clients::throttle::RequestKind;
-use api::managers::readers::Recent;
 use api::service::ApiService;
 use proto::v1;
 use serde_json::Value;
-use tokio::time::timeout;
+use tokio::sync::Mutex;
+use tokio::time::{Instant, timeout};
 
-const MAX_AGE: Duration = Duration::from_secs(10);
+pub const MAX_AGE: Duration = Duration::from_secs(10);
+/// The age of an answer during an outage, and after a change of status that an outage would cause.
+pub const MAX_AGE_IN_DOUBT: Duration = Duration::from_secs(1);
 /// A silent manager must not delay a page.
 pub const STATE_TIMEOUT: Duration = Duration::from_millis(500);
 /// In the `domains` of a PBX: all domains without another PBX.
 const OTHER_DOMAINS: &str = "*";
 
-pub struct PbxOutages(Recent<(), Arc<DownByDomain>>);
+/// The lock is held during a request. A lost link wakes all streams of its domain at once, and each would otherwise ask all managers.
+#[derive(Default)]
+pub struct PbxOutages(Mutex<LastAnswer>);
+
+#[derive(Default)]
+struct LastAnswer {
+    asked_at: Option<Instant>,
+    domains: DownByDomain,
+}
 
 type DownByDomain = BTreeMap<String, bool>;
 
-impl Default for PbxOutages {
-    fn default() -> PbxOutages {
-        PbxOutages(Recent::new(MAX_AGE))
+impl PbxOutages {
+    /// Returns whether the PBX of a domain is known to be down.
+    pub async fn affect(&self, service: &ApiService, domain: &str) -> bool {
+        let domains = BTreeSet::from([domain.to_owned()]);
+        !self.among(service, &domains, MAX_AGE).await.is_empty()
+    }
+
+    /// Returns those of the domains whose PBX is known to be down. The former answer stays while no manager answers.
+    pub async fn among(
+        &self,
+        service: &ApiService,
+        domains: &BTreeSet<String>,
+        max_age: Duration,
+    ) -> BTreeSet<String> {
+        if domains.is_empty() {
+            return BTreeSet::new();
+        }
+        let mut last = self.0.lock().await;
+        let max_age = if last.down_among(domains).is_empty() { max_age } else { MAX_AGE_IN_DOUBT };
+        if last.asked_at.is_none_or(|asked_at| asked_at.elapsed() >= max_age) {
+            let asked_at = Instant::now();
+            let rights = v1::ConnectorRights { is_operator: true, ..Default::default() };
+            let request = v1::ListPbxsRequest { rights: Some(rights), ..Default::default() };
+            if let Ok(Ok(list)) = timeout(STATE_TIMEOUT, service.pbxs.with_states(request)).await {
+                last.domains = down_by_domain(&list.pbxs);
+            }
+            last.asked_at = Some(asked_at);
+        }
+        last.down_among(domains)
     }
 }
 
-impl PbxOutages {
-    /// Returns false also if the state of the PBX is unknown.
-    pub async fn affect(&self, service: &ApiService, domain: &str) -> bool {
-        let read = async {
-            let rights = v1::ConnectorRights { is_operator: true, ..Default::default() };
-            let request =
-                v1::ListPbxsRequest { rights: Some(rights), domain: String::new(), wants_unvouched: false };
-            let domains = match timeout(STATE_TIMEOUT, service.pbxs.with_states(request)).await {
-                Ok(Ok(list)) => down_by_domain(&list.pbxs),
-                _ => DownByDomain::new(),
-            };
-            Ok::<_, Infallible>(Arc::new(domains))
-        };
-        let Ok(domains) = self.0.get(RequestKind::Read, &(), read).await;
-        domains.get(domain).or(domains.get(OTHER_DOMAINS)) == Some(&true)
+impl LastAnswer {
+    fn down_among(&self, domains: &BTreeSet<String>) -> BTreeSet<String> {
+        let mut down = domains.clone();
+        down.retain(|domain| self.domains.get(domain).or(self.domains.get(OTHER_DOMAINS)) == Some(&true));
+        down
     }
 }
 

@@ -114,6 +114,12 @@ impl Shown {
         Shown { who: who.to_string(), status: UNKNOWN, lamp: "off", label, note, ..Shown::default() }
     }
 
+    /// Keeps the name and the note of a person whose status only a lost PBX would know.
+    pub fn without_status(self) -> Shown {
+        let label = t("tile-unknown").to_string();
+        Shown { status: UNKNOWN, lamp: "off", label, since: 0, until: 0, ..self }
+    }
+
     /// Puts before the note what the status does not say about the calls.
     fn with_calls(self, calls: &[v1::PresentCall]) -> Shown {
         let mut parts: Vec<_> = calls.iter().map(call_in_words).collect();
