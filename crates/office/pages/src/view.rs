@@ -8,6 +8,7 @@ use presence::time::Timestamp;
 use proto::v1;
 
 use super::language::t;
+use super::person::NOTE_SOURCE;
 
 pub const DAY: u64 = 86_400;
 /// The statuses that a person can choose, with the digits of the voice menu in this order.
@@ -101,7 +102,7 @@ pub fn span(seconds: u64) -> String {
 pub fn source_label(source: &str) -> String {
     String::from(match source.split_once(' ') {
         Some(("phone", address)) => t("source-phone").with("address", address),
-        _ if source == "portal" => t("source-page"),
+        _ if source == "portal" || source == NOTE_SOURCE => t("source-page"),
         _ if source == "feature-code" => t("source-code"),
         _ if source == "ctl" => t("source-ctl"),
         _ if source == "icalendar" => t("source-calendar"),
@@ -122,10 +123,23 @@ pub fn short(uri: &str) -> &str {
     uri.strip_prefix("sip:").unwrap_or(uri)
 }
 
+/// Returns an error without the numbers of the operating system: `Connection refused` for `Connection refused (os error 111)`.
+pub fn without_error_number(error: &str) -> String {
+    let mut plain = String::new();
+    let mut rest = error;
+    while let Some((before, number)) = rest.split_once(" (os error ")
+        && let Some((_, after)) = number.split_once(')')
+    {
+        plain.push_str(before);
+        rest = after;
+    }
+    plain + rest
+}
+
 /// Returns a sentence of a finding as HTML, with the commands and settings between backticks as code. A sentence may quote a name that a
 /// user has chosen, so all of it is escaped.
 pub fn with_code(sentence: &str) -> String {
-    let Ok(escaped) = escape(sentence, Html);
+    let Ok(escaped) = escape(without_error_number(sentence), Html);
     let escaped = escaped.to_string();
     let mut html = String::new();
     let mut rest = escaped.as_str();
@@ -152,6 +166,16 @@ mod tests {
         let html = with_code("Run `ctl <b>` at <i>`m1.");
 
         assert_eq!(html, "Run <code>ctl &#60;b&#62;</code> at &#60;i&#62;`m1.");
+    }
+
+    #[test]
+    fn an_error_loses_only_the_number_of_the_operating_system() {
+        let error = "pbx (5038): Connection refused (os error 111); check the address (os error";
+
+        assert_eq!(
+            without_error_number(error),
+            "pbx (5038): Connection refused; check the address (os error"
+        );
     }
 
     #[test]

@@ -133,6 +133,13 @@ async fn colleagues(visit: &Visit) -> ApiResult<BTreeSet<String>> {
     Ok(domains.iter().map(|domain| format!("*@{domain}")).collect())
 }
 
+impl RulesPage {
+    /// Programs choose the ids of rules, so the page shows an id only to explain a message that has it.
+    fn is_named_in_message(&self, rule: &Rule) -> bool {
+        self.form.warning.contains(&rule.id) || self.form.problem.contains(&rule.id)
+    }
+}
+
 impl Rule {
     fn of(rule: json::Rule, colleagues: &BTreeSet<String>) -> Rule {
         let joined = |texts: &[String]| texts.iter().map(|text| short(text)).collect::<Vec<_>>().join(", ");

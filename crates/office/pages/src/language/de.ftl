@@ -189,6 +189,10 @@ me-calendar-file = Der Kalender wurde als Datei gesendet.
 me-calendar-works = Der Kalender funktioniert.
 me-calendar-unread = Der Kalender wurde noch nicht gelesen.
 me-calendar-read = Zuletzt gelesen:
+me-calendar-guessed-owner = Der Kalender gehört vermutlich { $address }. Termine, die diese Adresse abgelehnt hat, zählen nicht.
+me-calendar-guessed-zone = Uhrzeiten ohne Zone gelten in der Zeitzone { $zone }.
+me-calendar-cut = Termine ab { $day } fehlen. Senden Sie die Datei erneut, oder verbinden Sie einen Link.
+me-calendar-run-out = Die gespeicherten Termine sind vorbei.
 me-calendar-link = Link zum Kalender
 me-calendar-quiet = Während Terminen nicht stören
 me-calendar-titles = Titel meiner Termine für andere anzeigen (außer bei privaten)
@@ -228,7 +232,7 @@ error-login-text = Dafür ist eine Anmeldung mit mehr Rechten nötig.
 error-forbidden = Nicht erlaubt
 error-not-found = Nicht gefunden
 error-no-page = Unter dieser Adresse gibt es keine Seite. Prüfen Sie die Schreibweise, oder gehen Sie zur Startseite.
-error-untranslated = technische Meldung für Ihren Administrator: „{ $text }“
+error-untranslated = „{ $text }“ (technische Meldung für Ihren Administrator)
 error-other = Das hat nicht geklappt
 
 ## Clauses of refusals and warnings
@@ -336,8 +340,9 @@ login-onward = Weiter zur Anmeldung Ihrer Firma
 login-with-password = Mit einem Passwort
 login-account = Konto
 login-password = Passwort
-login-password-hint = Ihre Adresse oder E-Mail-Adresse mit dem Passwort, das Sie hier festgelegt haben, oder der Benutzername Ihres Telefons samt Domain, etwa { $example }, mit dessen Passwort. Ein Passwort, das nur die Telefonanlage kennt, gilt hier nicht. Geht beides nicht, bitten Sie Ihren Administrator um eine Einladung.
-login-with-token = Mit einem Token
+login-account-hint = Ihre E-Mail-Adresse oder eine Adresse wie { $example }
+login-no-password = Noch kein Passwort, oder vergessen? Fragen Sie Ihren Administrator.
+login-with-token = Token verwenden
 login-token = Token
 login-token-hint = Für Betreiber, Empfangsplätze und Wandanzeigen.
 login-token-button = Mit dem Token anmelden
@@ -471,7 +476,6 @@ colleagues-count = { $count ->
    *[other] { $count } Personen
     }
 colleagues-range = { $first } bis { $last } von { $count } Personen
-colleagues-dense = Kompakt
 colleagues-calls = Wartende Anrufe
 colleagues-no-calls = Klingelnde und geparkte Anrufe erscheinen hier.
 colleagues-partial = Anrufe bei Personen, die nicht auf dieser Seite stehen, können fehlen.
@@ -514,9 +518,12 @@ colleagues-unfavour = Aus Favoriten entfernen
 colleagues-settings = Weiterleitungen und Telefone
 colleagues-set = Status setzen
 colleagues-note = Notiz
-colleagues-note-hint = gilt mit dem Status
+colleagues-note-hint = allein oder mit einem Status
 colleagues-note-example = Beim Kunden
-colleagues-saved = Gespeichert. Kollegen sehen den Status oben; ein Gespräch und „Nicht stören“ haben Vorrang.
+colleagues-save-note = Nur die Notiz speichern
+colleagues-saved = Gespeichert.
+colleagues-note-saved = Gespeichert. Der Status bleibt, wie er ist. Um die Notiz zu entfernen, speichern Sie eine leere Notiz.
+colleagues-quiet-ended = Gespeichert. Dieser Status beendet „Nicht stören“, außer wenn nur die Telefonanlage es beenden kann. Eine Notiz allein hätte es bestehen lassen.
 colleagues-calling = Die Telefonanlage ruft Ihr Telefon an, sofern es verbunden ist. Nehmen Sie ab, dann wird gewählt.
 colleagues-several-ring = Hier klingeln mehrere Anrufe. Die Telefonanlage bestimmt, welchen Sie heranholen.
 colleagues-picking-up = Die Telefonanlage ruft Ihr Telefon an, sofern es verbunden ist. Nehmen Sie ab, um den Anruf zu übernehmen.
@@ -578,7 +585,7 @@ script-rings-at = Klingelt bei { $name }
 script-more = und { $number } weitere
 script-lost = Keine Verbindung. Dies ist der Stand von { $time }.
 script-outdated = Die Server antworten nicht. Die Seite ist möglicherweise veraltet.
-script-pbx-down = Es besteht keine Verbindung zur Telefonanlage. Anrufe können hier fehlen, und der Status kann falsch sein.
+script-pbx-down = Es besteht keine Verbindung zur Telefonanlage. Der Status ihrer Telefone ist unbekannt, und Anrufe fehlen hier.
 script-retry = Keine Verbindung. Versuchen Sie es noch einmal.
 
 ## Refusals of forms, calls and lists

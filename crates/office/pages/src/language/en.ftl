@@ -182,6 +182,10 @@ me-calendar-file = The calendar was sent as a file.
 me-calendar-works = The calendar works.
 me-calendar-unread = The calendar has not been read yet.
 me-calendar-read = Last read:
+me-calendar-guessed-owner = The calendar probably belongs to { $address }. Meetings that this address has declined do not count.
+me-calendar-guessed-zone = Times without a zone are read in the time zone { $zone }.
+me-calendar-cut = Meetings from { $day } on are missing. Send the file again, or connect a link.
+me-calendar-run-out = the stored meetings are over.
 me-calendar-link = Link to the calendar
 me-calendar-quiet = Meetings mean do not disturb
 me-calendar-titles = Others see the titles of meetings that are not private
@@ -221,7 +225,7 @@ error-login-text = This needs a log-in with more rights.
 error-forbidden = Not allowed
 error-not-found = Not found
 error-no-page = There is no page at this address. Check the spelling, or go to the first page.
-# Marks English words that have no `refusal-` text. In another language write for example: message for your administrator: “{ $text }”
+# Marks English words that have no `refusal-` text. It may follow a colon. In another language write for example “{ $text }” (message for your administrator)
 error-untranslated = { $text }
 error-other = This did not work
 
@@ -237,8 +241,9 @@ login-onward = Continue to the log-in of your company
 login-with-password = With a password
 login-account = Account
 login-password = Password
-login-password-hint = Your address or mail address with the password that you have set here, or the user name of your phone with its domain, as { $example }, and its password. A password that only the phone system knows does not work here. If neither works, ask your administrator for an invitation.
-login-with-token = With a token
+login-account-hint = Your mail address, or an address such as { $example }
+login-no-password = No password yet, or forgotten? Ask your administrator.
+login-with-token = Use a token
 login-token = Token
 login-token-hint = For operators, reception desks and wallboards.
 login-token-button = Log in with the token
@@ -323,7 +328,6 @@ colleagues-count = { $count ->
    *[other] { $count } people
     }
 colleagues-range = { $first } to { $last } of { $count } people
-colleagues-dense = Compact
 colleagues-calls = Waiting calls
 colleagues-no-calls = Calls that ring or are parked appear here.
 colleagues-partial = Calls of people who are not on this page may be missing.
@@ -366,9 +370,12 @@ colleagues-unfavour = Remove from favourites
 colleagues-settings = Forwards and phones
 colleagues-set = Set the status
 colleagues-note = Note
-colleagues-note-hint = is saved with a status
+colleagues-note-hint = alone, or with a status
 colleagues-note-example = At a customer
-colleagues-saved = Saved. Colleagues see the status above; a call and do not disturb come first.
+colleagues-save-note = Save only the note
+colleagues-saved = Saved.
+colleagues-note-saved = Saved. The status stays as it is. To remove the note, save an empty note.
+colleagues-quiet-ended = Saved. This status ends do not disturb, unless only the phone system can end it. A note alone would have kept it.
 colleagues-calling = The phone system calls your phone, if that is connected. Answer it, and the number is dialled.
 colleagues-several-ring = Several calls ring here. The phone system chooses which call you pick up.
 colleagues-picking-up = The phone system calls your phone, if that is connected. Answer it to take the call.
@@ -417,7 +424,7 @@ script-rings-at = Ringing at { $name }
 script-more = and { $number } more
 script-lost = No connection. This is the state of { $time }.
 script-outdated = The presence servers do not answer. The page may be outdated.
-script-pbx-down = There is no connection to the phone system. Calls may be missing here, and statuses may be wrong.
+script-pbx-down = There is no connection to the phone system. The status of its phones is unknown, and calls are missing here.
 script-retry = No connection. Try again.
 
 ## Clauses of refusals and warnings, without a full stop. An empty text drops a remedy that only a program can follow.

@@ -8,10 +8,13 @@ use reasons::{Clause, Reason};
 
 use super::texts::{Texts, id_of_clause};
 use super::{Language, t};
+use crate::view::without_error_number;
 
 /// Returns a reason in the current language. The pages of administrators keep the words of the API and the manual.
 pub fn translated(reason: &Reason) -> String {
-    if Language::current().offered.0.is_empty() { reason.to_string() } else { in_words_of_pages(reason) }
+    let is_translated = !Language::current().offered.0.is_empty();
+    let text = if is_translated { in_words_of_pages(reason) } else { reason.to_string() };
+    without_error_number(&text)
 }
 
 /// Returns a reason by the texts of the current language, also on the pages of administrators.

@@ -127,7 +127,7 @@ fn a_refusal_is_translated_by_clauses_and_keeps_what_the_user_typed() {
     assert_eq!(translated(&forbidden), forbidden.to_string(), "on the pages of administrators");
     assert_eq!(
         german(&typed),
-        format!("ä; choose another target; {{ $x }} ist keine Zeitzone; {UNTRANSLATED}: „something new“")
+        format!("ä; choose another target; {{ $x }} ist keine Zeitzone; „something new“ ({UNTRANSLATED})")
     );
 }
 
@@ -141,8 +141,17 @@ fn clauses_without_a_known_code_or_without_their_arguments_are_quoted_together()
 
     assert_eq!(
         german(&reason.because(reasons::send_again())),
-        format!("{UNTRANSLATED}: „ask your provider to resume it; of_later_release: not_served“")
+        format!("„ask your provider to resume it; of_later_release: not_served“ ({UNTRANSLATED})")
     );
+}
+
+#[test]
+fn a_technical_cause_follows_one_colon_and_has_no_number_of_the_operating_system() {
+    let reason = reasons::login_provider().because("Connection refused (os error 111)");
+
+    let shown = german(&reason);
+
+    assert_eq!(shown, format!("Single Sign-on ist fehlgeschlagen: „Connection refused“ ({UNTRANSLATED})"));
 }
 
 #[test]

@@ -16,7 +16,7 @@ use proto::v1;
 use super::forwarding::{BadField, Field};
 use super::{Refused, back, user_of_form};
 use crate::Shared;
-use crate::language::translated;
+use crate::language::{t, translated};
 use crate::session::unix_now;
 use crate::view::Moment;
 use crate::visitor::{Answer, Fields, Visitor, see_other, sentence};
@@ -29,7 +29,7 @@ pub struct CalendarFields {
     pub shows_titles: bool,
     /// `None` if the person has no calendar.
     pub health: Option<Health>,
-    /// Has the codes of the sentences in `health`.
+    /// Has the codes and the values of the sentences in `health`.
     last_read: LastRead,
 }
 
@@ -68,14 +68,31 @@ impl CalendarFields {
 
     /// Returns why the last reading failed, in the language of the request.
     pub fn failure(&self) -> String {
-        let sentence = self.health.as_ref().and_then(|health| health.last_error.as_deref());
-        translated(&self.last_read.reason_of(sentence.unwrap_or_default()))
+        let error = self.health.as_ref().and_then(|health| health.last_error.as_deref()).unwrap_or_default();
+        if error != self.last_read.last_error {
+            // No reading has failed. The kept meetings of a file have run out, which a remark explains.
+            return t("me-calendar-run-out").into();
+        }
+        translated(&self.last_read.reason_of(error))
     }
 
-    /// Returns what the last reading has passed over, in the language of the request.
+    /// Returns what the last reading has passed over or guessed, in the language of the request. The API's sentences about guesses name
+    /// fields of its JSON, which this page lacks.
     pub fn remarks(&self) -> Vec<String> {
-        let remarks = self.health.iter().flat_map(|health| &health.passed_over);
-        remarks.map(|remark| sentence(&self.last_read.reason_of(remark))).collect()
+        let LastRead { passed_over, guessed, cut_at, .. } = &self.last_read;
+        let mut remarks: Vec<String> =
+            passed_over.iter().map(|remark| sentence(&self.last_read.reason_of(remark))).collect();
+        if let Some(owner) = &guessed.owner {
+            remarks.push(t("me-calendar-guessed-owner").with("address", owner).into());
+        }
+        if let Some(zone) = &guessed.time_zone {
+            remarks.push(t("me-calendar-guessed-zone").with("zone", zone).into());
+        }
+        // The meetings of a URL are renewed.
+        if let Some(end) = cut_at.filter(|_| self.url.stored.is_empty()) {
+            remarks.push(t("me-calendar-cut").with("day", end.strftime("%Y-%m-%d")).into());
+        }
+        remarks
     }
 
     pub fn last_success(&self) -> Option<Moment> {
@@ -130,4 +147,36 @@ fn options(typed: &Fields) -> (bool, bool) {
 
 fn parsed(stored: &v1::Document) -> Option<UserCalendar> {
     serde_json::from_slice(&stored.document).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::language::Languages;
+
+    #[test]
+    fn the_guesses_and_the_end_of_a_file_have_the_language_of_the_page() {
+        let mut last_read =
+            LastRead { last_success: 1_000, cut_at: Some(Timestamp(5_000).date()), ..LastRead::default() };
+        last_read.guessed.owner = Some("anna@mail.test".into());
+        last_read.guessed.time_zone = Some("Europe/Berlin".into());
+        let stored = UserCalendar { last_read: Some(last_read.clone()), ..UserCalendar::default() };
+        let fields = CalendarFields {
+            url: Field::default(),
+            do_not_disturb: false,
+            shows_titles: false,
+            health: health(stored),
+            last_read,
+        };
+        let german = Languages::load(&[]).unwrap().first_of(&["de"]);
+
+        let shown = german.within(|| fields.remarks().join(" ") + &fields.failure());
+
+        for part in
+            ["gehört vermutlich anna@mail.test", "Zeitzone Europe/Berlin", "ab 1970-01-01", "sind vorbei"]
+        {
+            assert!(shown.contains(part), "{part}: {shown}");
+        }
+        assert!(!shown.contains("technische Meldung"), "{shown}");
+    }
 }
