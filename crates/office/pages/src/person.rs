@@ -34,7 +34,7 @@ use self::names::ColleagueNames;
 use self::next_call::NextCall;
 use self::own_calendar::CalendarFields;
 use self::sources::{Device, Past, chosen, devices, is_quiet, is_quiet_at_pbx, own_note, past, shows_phone};
-pub use self::status::{Choice, Duration, StatusChange, choices, durations};
+pub use self::status::{Choice, Duration, NOTE_SOURCE, StatusChange, choices, durations, save_note};
 use self::status::{ENDS, seconds_to_end};
 use super::approval::{self, Approval};
 use super::frame::Frame;

@@ -102,13 +102,18 @@ impl StatusApi {
         self.gate.authorize(Right::SetStatus, caller, presentity).await.is_ok()
     }
 
-    /// Returns the names of the sources for a caller who chooses the status. Reception may choose a status, but may not read the sources.
-    pub async fn source_names(&self, caller: &Caller, presentity: &PresentityKey) -> ApiResult<Vec<String>> {
+    /// Returns the sources that a caller's choice of a status may replace. Reception may choose a status but may not read the sources, so
+    /// the result must not be shown.
+    pub async fn sources_for_choice(
+        &self,
+        caller: &Caller,
+        presentity: &PresentityKey,
+    ) -> ApiResult<Vec<v1::Source>> {
         self.gate.count(RequestKind::Write, caller)?;
         let main = self.gate.authorize(Right::SetStatus, caller, presentity).await?;
         let request = v1::SourcesRequest { presentity: main.uri(), consistent: false };
         let found = self.managers.read::<op::Sources>(request).await?;
-        Ok(found.sources.into_iter().map(|source| source.source).collect())
+        Ok(found.sources)
     }
 
     pub async fn publish(

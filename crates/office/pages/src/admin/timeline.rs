@@ -12,6 +12,7 @@ use presence::compositor::SourceOrigin;
 use presence::status::Status;
 use proto::v1;
 
+use crate::person::NOTE_SOURCE;
 use crate::view::stated;
 
 /// The length of a step, in milliseconds. The days of every time zone have a whole number of steps.
@@ -38,7 +39,8 @@ impl Timeline {
         let mut sources = Vec::<(&str, Status)>::new();
         for (place, change) in changes.iter().enumerate() {
             sources.retain(|(source, _)| *source != change.source);
-            sources.extend(stated(&change.status, &change.basic).map(|status| (&*change.source, status)));
+            let status = stated(&change.status, &change.basic).filter(|_| change.source != NOTE_SOURCE);
+            sources.extend(status.map(|status| (&*change.source, status)));
             let until = changes.get(place + 1).map_or(now, |next| next.at);
             if let Some(status) = decided(&sources) {
                 self.add_span(change.at..until, status);

@@ -19,7 +19,7 @@ use super::{PARKING, dialling, present, shown};
 use crate::board::Board;
 use crate::frame::Frame;
 use crate::language::t;
-use crate::person::{Choice, Duration, StatusChange, choices, durations};
+use crate::person::{Choice, Duration, StatusChange, choices, durations, save_note};
 use crate::selection::entries_of;
 use crate::session::escape;
 use crate::tile::Shown;
@@ -63,6 +63,8 @@ pub async fn page(pages: Shared, visitor: Visitor, headers: HeaderMap, query: Fi
     let who = pages.service.addresses.user_for(visitor.logged_in()?, query.get("of"))?;
     let done = match query.get("done") {
         "status" => t("colleagues-saved").to_string(),
+        "note" => t("colleagues-note-saved").to_string(),
+        "quiet-ended" => t("colleagues-quiet-ended").to_string(),
         "call" => t("colleagues-calling").to_string(),
         "pickup" => t("colleagues-picking-up").to_string(),
         _ => String::new(),
@@ -169,11 +171,17 @@ async fn meant(pages: &Pages, caller: &Caller, who: &PresentityKey, fields: &Fie
 pub async fn set_status(pages: Shared, visitor: Visitor, headers: HeaderMap, body: Bytes) -> Answer {
     let (fields, who) = form(&visitor, &body)?;
     let set = async {
+        let caller = &visitor.caller;
+        let former = meant(&pages, caller, &who, &fields).await?.status;
+        if fields.get("do") == "note" {
+            return save_note(&pages, caller, &who, former, &fields).await.map(|()| "note");
+        }
         let change = StatusChange::parse(&fields)?;
-        meant(&pages, &visitor.caller, &who, &fields).await?;
-        change.apply(&pages, &visitor.caller, &who).await
+        change.apply(&pages, caller, &who).await?;
+        let ends_quiet = former == Status::DoNotDisturb.name() && change.status != Status::DoNotDisturb;
+        Ok(if ends_quiet { "quiet-ended" } else { "status" })
     };
-    after(&visitor, &headers, &who, set.await.map(|()| "status")).await
+    after(&visitor, &headers, &who, set.await).await
 }
 
 /// Lets the phone of the visitor ring, and the PBX then dial the person or pick up the call that rings there.

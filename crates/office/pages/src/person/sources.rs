@@ -5,6 +5,7 @@ use presence::position::Position;
 use presence::status::Status;
 use proto::v1;
 
+use super::NOTE_SOURCE;
 use crate::language::t;
 use crate::tile::own_words;
 use crate::view::{self, Moment, source_label, span, status_label};
@@ -28,7 +29,9 @@ pub struct Past {
 pub fn chosen(sources: &[v1::Source]) -> Option<&v1::Source> {
     let choices =
         sources.iter().filter(|source| SourceOrigin::of_source(&source.source) == SourceOrigin::Person);
-    choices.max_by_key(|source| Position::parse(&source.position))
+    choices
+        .filter(|source| source.source != NOTE_SOURCE)
+        .max_by_key(|source| Position::parse(&source.position))
 }
 
 /// Returns the note as it was typed: sources return it behind the name of the status.

@@ -8,6 +8,7 @@ use presence::compositor::SourceOrigin;
 use presence::status::{MAX_EXPIRES, Status};
 use proto::v1;
 
+use super::sources::{chosen, own_note};
 use crate::language::{Phrase, t};
 use crate::view::{CHOICES, DAY, label, span};
 use crate::visitor::Fields;
@@ -15,6 +16,8 @@ use crate::{Pages, session};
 
 /// The source that holds what was chosen here.
 const SOURCE: &str = "portal";
+/// The source of a note without a status. It is a source of its own, so that the note replaces no choice.
+pub const NOTE_SOURCE: &str = "portal:note";
 /// The source in which `available` needs no status of its own.
 const FEATURE_CODE: &str = "feature-code";
 /// Begins a value of the field `for` that is an end in seconds since 1970, and no duration.
@@ -61,29 +64,7 @@ impl StatusChange {
         if status == Status::Custom && note.is_empty() {
             return Err(ApiError::bad_request(reasons::custom(), reasons::write_note()));
         }
-        let expires = match fields.get("for") {
-            "time" => {
-                let time = fields.get("time");
-                if !time.is_empty() {
-                    notation::minute_of_day(time)?;
-                }
-                seconds_to_end(fields, session::unix_now()).ok_or_else(|| {
-                    let error = match fields.get("day") {
-                        "" => reasons::no_time(),
-                        _ => reasons::far_day(),
-                    };
-                    ApiError::bad_request(error, reasons::choose_time())
-                })?
-            }
-            "" => 0,
-            end if end.starts_with(ENDS) && clicked.is_some() => 0,
-            end if end.starts_with(ENDS) => {
-                let left = end[ENDS.len()..].parse().unwrap_or(0_u64).saturating_sub(session::unix_now());
-                let ended = || ApiError::bad_request(reasons::status_ended(), reasons::choose_again());
-                Some(left).filter(|left| *left > 0).ok_or_else(ended)?
-            }
-            duration => notation::duration(duration, TimeUnit::Seconds)?,
-        };
+        let expires = lifetime(fields, clicked.is_none())?;
         Ok(StatusChange { status, note, expires })
     }
 
@@ -91,7 +72,8 @@ impl StatusChange {
     /// Available without a note is no status of its own: it removes all choices, and ends the present meeting.
     pub async fn apply(&self, pages: &Pages, caller: &Caller, who: &PresentityKey) -> ApiResult<()> {
         let is_plain = self.status == Status::Available && self.note.is_empty();
-        let sources = pages.service.statuses.source_names(caller, who).await?;
+        let sources = pages.service.statuses.sources_for_choice(caller, who).await?;
+        let sources: Vec<String> = sources.into_iter().map(|source| source.source).collect();
         let of = |origin| {
             sources.iter().map(String::as_str).filter(move |name| SourceOrigin::of_source(name) == origin)
         };
@@ -113,6 +95,71 @@ impl StatusChange {
         }
         Ok(())
     }
+}
+
+/// Saves the note of a form, and leaves the status as it is. An empty note removes the note. `shown` is the name of the present status.
+pub async fn save_note(
+    pages: &Pages,
+    caller: &Caller,
+    who: &PresentityKey,
+    shown: &str,
+    fields: &Fields,
+) -> ApiResult<()> {
+    let statuses = &pages.service.statuses;
+    let note = fields.get("note").to_owned();
+    let expires = api::gate::checks::lifetime(lifetime(fields, false)?)?;
+    let sources = statuses.sources_for_choice(caller, who).await?;
+    let mut request =
+        v1::PublishRequest { source: NOTE_SOURCE.to_owned(), note, expires, ..Default::default() };
+    // The note of the shown status would hide the new note, so the new note replaces it. A choice that is not shown is not written
+    // again, because it would become the last choice and end a later do not disturb.
+    if let Some(choice) = chosen(&sources).filter(|choice| choice.source == SOURCE && choice.status == shown)
+        && let Some(status) = Status::parse(shown)
+        && !own_note(status, &choice.note).is_empty()
+    {
+        if status == Status::Custom && request.note.is_empty() {
+            return Err(ApiError::bad_request(reasons::custom(), reasons::write_note()));
+        }
+        request.source = SOURCE.to_owned();
+        request.status = shown.to_owned();
+        request.expires = choice.expires;
+    }
+    let is_alone = request.source == NOTE_SOURCE && !request.note.is_empty();
+    if is_alone || request.source == SOURCE {
+        statuses.publish(caller, who, request).await?;
+    }
+    if !is_alone && sources.iter().any(|source| source.source == NOTE_SOURCE) {
+        statuses.remove(caller, who, NOTE_SOURCE).await?;
+    }
+    Ok(())
+}
+
+/// Returns the seconds until the end that a form has; 0 without an end. The end of the present status counts only with `keeps_end`.
+fn lifetime(fields: &Fields, keeps_end: bool) -> ApiResult<u64> {
+    let seconds = match fields.get("for") {
+        "time" => {
+            let time = fields.get("time");
+            if !time.is_empty() {
+                notation::minute_of_day(time)?;
+            }
+            seconds_to_end(fields, session::unix_now()).ok_or_else(|| {
+                let error = match fields.get("day") {
+                    "" => reasons::no_time(),
+                    _ => reasons::far_day(),
+                };
+                ApiError::bad_request(error, reasons::choose_time())
+            })?
+        }
+        "" => 0,
+        end if end.starts_with(ENDS) && !keeps_end => 0,
+        end if end.starts_with(ENDS) => {
+            let left = end[ENDS.len()..].parse().unwrap_or(0_u64).saturating_sub(session::unix_now());
+            let ended = || ApiError::bad_request(reasons::status_ended(), reasons::choose_again());
+            Some(left).filter(|left| *left > 0).ok_or_else(ended)?
+        }
+        duration => notation::duration(duration, TimeUnit::Seconds)?,
+    };
+    Ok(seconds)
 }
 
 /// Returns the six statuses for a form.

@@ -146,6 +146,52 @@ async fn the_pages_of_a_user_say_that_the_pbx_is_not_reached() {
 }
 
 #[tokio::test]
+async fn an_open_board_shows_the_people_of_a_lost_pbx_as_unknown_until_the_outage_ends() {
+    const PBX: &str = "/v1/pbxs/vedette.test";
+    let (manager, api) = Api::with_manager().await;
+    manager.show("alice", "away", "").await;
+    let mut browser = Browser::new(&api);
+    browser.log_in_with(TENANT).await;
+    let mut wall = browser.get("/wall/events?of=alice&pbx=yes").await;
+    next(&mut wall, "event: all").await;
+    let pbx = json!({ "ami": { "server": nowhere().await, "user": "vedette", "password": "secret" } });
+    api.operate(Method::PUT, PBX, pbx).await;
+
+    manager.show("alice", "unreachable", "").await;
+
+    assert!(next(&mut wall, "\"status\":\"unknown\"").await.contains("\"label\":\"Unknown\""));
+    let polled = browser.text("/wall/events?of=alice&pbx=yes&once=yes").await;
+    assert!(polled.contains("\"status\":\"unknown\"") && polled.contains("data: pbx-down"), "{polled}");
+
+    api.operate(Method::DELETE, PBX, json!(null)).await;
+
+    assert!(next(&mut wall, "\"status\":\"unreachable\"").await.contains("\"label\":\"Unavailable\""));
+    assert!(next(&mut wall, "event: beat").await.contains("current"));
+}
+
+#[tokio::test]
+async fn a_note_alone_keeps_do_not_disturb_and_a_status_says_that_it_ends_it() {
+    const DETAILS: &str = "/reception/person?of=bob";
+    let (manager, api) = Api::with_manager().await;
+    let mut browser = Browser::new(&api);
+    browser.log_in_with(TENANT).await;
+
+    for (former, note) in [("", "In a meeting"), ("", ""), ("Lunch", "Back at two")] {
+        manager.show("bob", "donotdisturb", former).await;
+        let form = [("who", "bob"), ("do", "note"), ("note", note)];
+
+        assert_eq!(browser.send(DETAILS, "/reception/status", &form).await.status(), 303);
+
+        let shown = format!("<span class=\"note\">{note}</span>");
+        until("the page has the note", async || browser.text(DETAILS).await.contains(&shown)).await;
+        assert!(browser.text(DETAILS).await.contains("<strong class=\"label\">Do not disturb<"), "{note}");
+    }
+    let answer = browser.send(DETAILS, "/reception/status", &[("who", "bob"), ("click", "away")]).await;
+    let page = browser.text(answer.headers()["location"].to_str().unwrap()).await;
+    assert!(page.contains("This status ends do not disturb"), "{page}");
+}
+
+#[tokio::test]
 async fn all_wrong_fields_of_a_form_are_marked() {
     let (_manager, api) = Api::with_manager().await;
     let mut browser = Browser::new(&api);
