@@ -30,7 +30,7 @@ WIDTH, MAX_BYTES = 1200, 120_000
 PATIENCE = 60  # the longest time for the start of a program and for a page, in s
 # The file, the account (none for the operator's token), the page, and the height.
 PICTURES = [
-    ("reception", "reception", "/reception", 506),
+    ("reception", "reception", "/reception", 675),
     ("my-status", "alice", "/me", 700),
     ("administrator", "admin", "/admin", 590),
     ("operator", None, f"/operator/customers?name={DOMAIN}", 680),
@@ -220,10 +220,9 @@ def main() -> None:
         contextlib.closing(Browser(Path(folder))) as browser,
     ):
         set_statuses(site)
-        # In a lower window, reception would open in the compact view.
-        window = max(height for *_, height in PICTURES)
-        browser.call("Emulation.setDeviceMetricsOverride", width=WIDTH, height=window, deviceScaleFactor=1, mobile=False)
         for name, account, path, height in PICTURES:
+            # The page of colleagues fits itself to its window.
+            browser.call("Emulation.setDeviceMetricsOverride", width=WIDTH, height=height, deviceScaleFactor=1, mobile=False)
             browser.log_in(site, account, path)
             browser.save(pictures / f"{name}.png", height)
         save_cluster(binary.resolve(), browser, pictures / "cluster.png")

@@ -1,6 +1,5 @@
 // The page of colleagues: the server searches while the visitor types, and the details of a person open in a dialog.
 const finder = document.querySelector("form.finder");
-const found = document.getElementById("found");
 const dialog = document.querySelector(".reception dialog");
 const calls = document.getElementById("calls");
 const several = document.getElementById("chosen");
@@ -29,6 +28,7 @@ async function refresh() {
   ticked.forEach(keepTicked);
   offerSeveral();
   prepare(found);
+  fit();
   if (focused) focusPerson(focused);
   // The open stream has the people of most searches, and perhaps newer statuses than the page.
   if (isFollowed) return people.forEach(update);
@@ -156,14 +156,14 @@ function showWaits() {
   }
 }
 
-// Returns the nearest tile in the next row above or below. The dense view runs in columns, so there it is the next column.
-function neighbour(tile, sign) {
-  const [along, across] = finder.elements.view.checked ? ["left", "top"] : ["top", "left"];
+// Returns the next tile in the direction of an arrow key. A tile straight ahead wins over a nearer tile at the side.
+const ARROWS = { ArrowLeft: ["left", "top", -1], ArrowRight: ["left", "top", 1], ArrowUp: ["top", "left", -1], ArrowDown: ["top", "left", 1] };
+function neighbour(tile, [along, across, sign]) {
   const from = tile.getBoundingClientRect();
   const distance = (other) => {
     const to = other.getBoundingClientRect();
-    const ahead = (to[along] - from[along]) * sign;
-    return ahead > 1 ? Math.round(ahead) * 1e4 + Math.abs(to[across] - from[across]) : Infinity;
+    const [ahead, aside] = [(to[along] - from[along]) * sign, Math.abs(to[across] - from[across])];
+    return ahead > 1 ? ahead + 2 * aside : Infinity;
   };
   const measured = all(".person", found).map((other) => [distance(other), other]).filter(([far]) => far < Infinity);
   return measured.sort(([one], [other]) => one - other)[0]?.[1];
@@ -171,19 +171,10 @@ function neighbour(tile, sign) {
 
 if (finder) {
   const words = finder.elements.search;
-  const dense = finder.elements.view;
-  // Without a choice the view is compact if the tiles do not fit the screen. A phone scrolls anyway, and a finger needs large tiles.
-  const overflows = innerWidth > 640 && found.getBoundingClientRect().bottom + scrollY > innerHeight;
-  dense.checked ||= (stored("view") ?? (overflows ? "dense" : "tiles")) === "dense";
-  document.body.classList.toggle("dense", dense.checked);
-  dense.addEventListener("change", () => {
-    stored("view", dense.checked ? "dense" : "tiles");
-    document.body.classList.toggle("dense", dense.checked);
-  });
   // A tile may have no room for all of its text.
   found.addEventListener("pointerover", ({ target }) => {
     const tile = target.closest(".person");
-    const parts = tile ? all(".name, .label, .since, .forwarded:not([hidden]), .note", tile) : [];
+    const parts = tile ? all(".name, .note, .label, .since, :is(.agent, .forwarded):not([hidden])", tile) : [];
     tile?.setAttribute("title", parts.map((part) => part.textContent).filter(Boolean).join(" · "));
   });
   document.addEventListener("change", offerSeveral);
@@ -208,20 +199,15 @@ if (finder) {
   });
   document.addEventListener("keydown", (event) => {
     if (dialog.open || event.target.matches("input:not([type=checkbox]), select") || event.ctrlKey || event.metaKey || event.altKey) return;
-    const tiles = all(".person", found);
-    const place = tiles.indexOf(event.target);
-    if (event.key === " " && place >= 0 && document.getElementById("several")?.open) {
+    const isOnTile = event.target.matches("#found .person");
+    if (event.key === " " && isOnTile && document.getElementById("several")?.open) {
       event.preventDefault();
       return event.target.previousElementSibling.click();
     }
-    const moves = place < 0 ? { Escape: () => words } : {
-      ArrowLeft: () => dense.checked ? neighbour(event.target, -1) : tiles[place - 1],
-      ArrowRight: () => dense.checked ? neighbour(event.target, 1) : tiles[place + 1],
-      ArrowUp: () => (dense.checked ? tiles[place - 1] : neighbour(event.target, -1)) || words,
-      ArrowDown: () => dense.checked ? tiles[place + 1] : neighbour(event.target, 1),
-      Escape: () => words,
-    };
-    const next = event.key === "/" ? words : moves[event.key]?.();
+    let next;
+    if (["/", "Escape"].includes(event.key)) next = words;
+    if (isOnTile && event.key in ARROWS) next = neighbour(event.target, ARROWS[event.key]);
+    if (isOnTile && event.key === "ArrowUp") next ??= words;
     if (!next) return;
     event.preventDefault();
     next.focus();
@@ -235,10 +221,8 @@ if (finder) {
     if (showDetails(await loadDetails(tile.href))) firstAction()?.focus();
   });
   dialog.addEventListener("keydown", (event) => {
-    if (event.key !== "Enter" || event.isComposing) return;
     // The Enter that opens the details must not start a call if it is held down.
-    if (event.repeat || event.target.name === "note") event.preventDefault();
-    if (event.target.name === "note") dialog.querySelector(".clicks button").focus();
+    if (event.key === "Enter" && event.repeat) event.preventDefault();
   });
   dialog.addEventListener("submit", async (event) => {
     const form = event.target;
@@ -261,7 +245,7 @@ if (finder) {
     dialog.lastElementChild.replaceChildren();
     if (document.activeElement === document.body || dialog.contains(document.activeElement)) focusPerson(opener);
   });
-  // People enter and leave the filter of a status all the time, and the directory seldom. A failed PBX causes no event.
+  // People enter and leave the filter of a status all the time, and the directory seldom.
   setInterval(() => {
     if (!document.hidden && !dialog.open && Date.now() - refreshed > (finder.elements.status.value ? 3_000 : 60_000)) refresh();
   }, TICK);

@@ -71,6 +71,7 @@ struct ColleaguesPage {
     screen: String,
     /// The strip lacks the calls of some people.
     is_partial: bool,
+    /// Only for a browser without scripts. The stream reports an outage to the others.
     is_pbx_down: bool,
     can_set_statuses: bool,
     can_change_lists: bool,
@@ -92,7 +93,6 @@ struct Search {
     words: String,
     department: String,
     status: String,
-    view: String,
     offset: u32,
 }
 
@@ -145,8 +145,9 @@ async fn page(pages: Shared, visitor: Visitor, headers: HeaderMap, query: Fields
     let at = |offset| Search { offset, ..search.clone() }.query();
     let end = search.offset.saturating_add(PAGE);
     let before = search.offset.min(listing.count.next_multiple_of(PAGE)).saturating_sub(PAGE);
+    let events = format!("/reception/events?{}&pbx=yes", search.query());
     let page = ColleaguesPage {
-        frame: Frame { events: format!("/reception/events?{}", search.query()), ..visitor.frame() },
+        frame: Frame { events, ..visitor.frame() },
         statuses: Status::names()
             .filter_map(Status::parse)
             .map(|status| (status.name(), label(status)))
@@ -260,7 +261,6 @@ impl Search {
             words: query.get("search").to_owned(),
             department: query.get("department").to_owned(),
             status: query.get("status").to_owned(),
-            view: query.get("view").to_owned(),
             offset: query.get("offset").parse().unwrap_or(0),
         }
     }
@@ -273,7 +273,6 @@ impl Search {
             ("search", &self.words),
             ("department", &self.department),
             ("status", &self.status),
-            ("view", &self.view),
             ("offset", &offset),
         ];
         let given = all.into_iter().filter(|(_, value)| !value.is_empty());

@@ -62,7 +62,7 @@ struct LoginPage {
     example: String,
     /// See [`provider::count`].
     sign_on_tenants: usize,
-    /// The form for a token stands first.
+    /// The form for a token is unfolded.
     wants_token: bool,
     problem: String,
     has_expired: bool,
@@ -104,7 +104,8 @@ async fn log_in(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
         403 if is_proven => problem(&error),
         _ => explained(&error).1,
     };
-    let page = LoginPage { problem, account: account.to_owned(), ..page(&visitor, next).await };
+    let mut page = LoginPage { problem, account: account.to_owned(), ..page(&visitor, next).await };
+    page.wants_token |= !token.is_empty();
     Ok(error.with_body(rendered(&page)))
 }
 

@@ -96,15 +96,15 @@ const folded = (text) => text.normalize("NFKD").toLowerCase().replace(/[\u0300-\
 function applyFilter() {
   if (!filter) return;
   const words = folded(filter.elements.search?.value || "").split(/[\s,]+/);
-  const found = new Set();
+  const matching = new Set();
   for (const person of all("[data-who]")) {
     const text = folded([person.dataset.who, person.dataset.number, ...all(".name, .label, .note", person).map((part) => part.textContent)].join(" "));
     const matches = words.every((word) => text.includes(word));
     person.hidden = !matches;
-    if (matches && !person.closest("[data-slots]")) found.add(person.dataset.who);
+    if (matches && !person.closest("[data-slots]")) matching.add(person.dataset.who);
   }
   for (const group of all(".group")) group.hidden = !group.querySelector("[data-who]:not([hidden])");
-  for (const count of all("[data-found]")) if (count.textContent !== String(found.size)) count.textContent = found.size;
+  for (const count of all("[data-found]")) if (count.textContent !== String(matching.size)) count.textContent = matching.size;
   for (const nobody of all("[data-nobody]")) nobody.hidden = all(".group:not([hidden])").length > 0;
 }
 filter?.addEventListener("input", () => { applyFilter(); fit(); });
@@ -131,10 +131,33 @@ document.addEventListener("fullscreenchange", () => {
   fit();
 });
 
-// The largest letters with which the board fits on the screen. On a phone the page scrolls instead.
+// Chooses the largest letters with which the people fit on the screen. On a phone the page scrolls instead.
 const wall = document.querySelector(".wall");
+const found = document.getElementById("found");
 function fit() {
-  if (!wall) return;
+  if (wall) fitWall();
+  if (found) fitColleagues();
+}
+// In sixteenths of a rem, so that the reader's own size of letters counts.
+const [MIN_LETTERS, MAX_LETTERS] = [13, 20];
+function fitColleagues() {
+  const scrolled = scrollY;
+  const isPhone = innerWidth <= 640;
+  found.classList.toggle("is-whole", !isPhone);
+  if (isPhone) return;
+  for (let size = MAX_LETTERS; size >= MIN_LETTERS; size--) {
+    found.style.setProperty("--letters", size / 16 + "rem");
+    if (root.scrollHeight <= root.clientHeight) return;
+  }
+  // Columns that are higher than the window would make the reader scroll down and up for each of them.
+  if (found.offsetHeight > innerHeight) {
+    found.classList.remove("is-whole");
+    found.style.removeProperty("--letters");
+  }
+  // A size that was tried may have made the page shorter.
+  scrollTo(scrollX, scrolled);
+}
+function fitWall() {
   wall.style.removeProperty("--letters");
   widenColumns();
   if (innerWidth < 640) return;
@@ -293,17 +316,18 @@ function failed(isRefused) {
   if (isRefused) reload();
 }
 
+function receiveBeat(state) {
+  heard = Date.now();
+  root.classList.toggle("is-lost", state === "outdated");
+  warn({ outdated: t("script-outdated"), "pbx-down": t("script-pbx-down") }[state] ?? "");
+}
+
 function connect() {
   const opened = stream = new EventSource(document.body.dataset.events);
   heard = Date.now();
   opened.addEventListener("all", (event) => receiveAll(event.data));
   opened.addEventListener("some", (event) => receive(event.data));
-  opened.addEventListener("beat", (event) => {
-    heard = Date.now();
-    const isOutdated = event.data === "outdated";
-    root.classList.toggle("is-lost", isOutdated);
-    warn({ outdated: t("script-outdated"), "pbx-down": t("script-pbx-down") }[event.data] ?? "");
-  });
+  opened.addEventListener("beat", (event) => receiveBeat(event.data));
   opened.addEventListener("error", () => {
     // The browser repeats a lost connection by itself, but not one that the server refused.
     if (opened.readyState !== EventSource.CLOSED) return lost();
@@ -321,8 +345,10 @@ async function poll() {
   clearTimeout(timer);
   if (polling !== own) return;
   polling = undefined;
-  const data = text.split("\n").find((line) => line.startsWith("data: "));
-  if (data) receiveAll(data.slice("data: ".length)); else failed(!!answer);
+  const [people, state] = text.split("\n").filter((line) => line.startsWith("data: ")).map((line) => line.slice("data: ".length));
+  if (!people) return failed(!!answer);
+  receiveAll(people);
+  if (state) receiveBeat(state);
 }
 function tick() {
   if (!document.body.dataset.events || Date.now() < notBefore) return;
@@ -453,9 +479,10 @@ function useLinkedToken() {
   const token = new URLSearchParams(location.hash.slice(1)).get("token");
   if (token === null) return;
   history.replaceState(null, "", location.pathname + location.search);
-  const field = document.querySelector(".logins [name=token]");
+  const field = document.querySelector("#by-token [name=token]");
   if (!field) return;
   field.value = token;
+  field.closest("details").open = true;
   // Elsewhere the visitor must press the button. Otherwise a stranger's link could put the browser into the stranger's session.
   const isOwnMachine = ["127.0.0.1", "localhost", "[::1]"].includes(location.hostname);
   if (isOwnMachine && !session) field.form.requestSubmit(); else field.focus();

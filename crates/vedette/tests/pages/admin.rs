@@ -57,8 +57,7 @@ fn an_administrator_imports_invites_and_erases_a_person() {
 fn an_operator_sees_the_overview_and_adds_a_tenant_with_a_token() {
     let Some((mut browser, _server)) = start() else { return };
     browser.open("/login?next=/operator/overview");
-    browser.fill("textbox", "Token", TOKEN);
-    browser.follow("button", "Log in with the token");
+    browser.log_in_with_token(TOKEN);
 
     browser.waits_for("connected to");
     browser.shows(&["Phones are served", "leads group", "GiB"]);

@@ -276,6 +276,16 @@ impl Browser {
         }
     }
 
+    /// Logs in on the open page of the log-in, where the form for a token may be folded.
+    #[track_caller]
+    pub fn log_in_with_token(&mut self, token: &str) {
+        if self.evaluate("document.getElementById('by-token').open") == false {
+            self.click("DisclosureTriangle", "Use a token");
+        }
+        self.fill("textbox", "Token", token);
+        self.follow("button", "Log in with the token");
+    }
+
     /// Chooses an entry of a list by the beginning of its text, as with the keyboard.
     #[track_caller]
     pub fn choose(&mut self, name: &str, entry: &str) {
@@ -401,7 +411,8 @@ impl Browser {
         &self.flaws
     }
 
-    fn take_picture(&mut self, name: &str) {
+    /// Saves a picture of the page, if the variable `PICTURES` names a folder.
+    pub fn take_picture(&mut self, name: &str) {
         let Some(folder) = env::var_os(PICTURES).map(PathBuf::from) else { return };
         let picture = self.call("Page.captureScreenshot", json!({ "captureBeyondViewport": true }));
         let picture = BASE64_STANDARD.decode(text(&picture["data"])).expect("a picture in Base64");

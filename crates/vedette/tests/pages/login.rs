@@ -105,8 +105,7 @@ fn a_session_follows_the_role_and_ends_with_its_pass_or_token() {
     site.comes_to("/login");
 
     let token = site.request("POST", "tokens", json!({ "name": "lobby", "role": "screen" }));
-    site.browser.fill("textbox", "Token", token["token"].as_str().unwrap());
-    site.browser.follow("button", "Log in with the token");
+    site.browser.log_in_with_token(token["token"].as_str().unwrap());
     assert_eq!(site.browser.path(), "/wall");
     site.request("DELETE", "tokens/lobby", Value::Null);
     site.browser.open("/home");

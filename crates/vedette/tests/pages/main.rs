@@ -77,8 +77,7 @@ impl Site {
 
     fn log_in_with_token(&mut self, page: &str) {
         self.browser.open(&format!("/login?next={page}"));
-        self.browser.fill("textbox", "Token", TOKEN);
-        self.browser.follow("button", "Log in with the token");
+        self.browser.log_in_with_token(TOKEN);
         assert_eq!(self.browser.path(), page);
     }
 
@@ -117,6 +116,7 @@ fn a_person_logs_in_sets_a_status_and_logs_out() {
 
     site.browser.open("/me");
     assert_eq!(site.browser.path(), "/login?next=%2Fme");
+    assert!(!site.browser.text().contains("Log in with the token"), "the form for tokens is folded");
     site.browser.look_at("login");
     site.browser.fill("textbox", "Account", "alice");
     site.browser.fill("textbox", "Password", "wrong");

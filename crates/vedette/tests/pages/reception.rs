@@ -7,6 +7,8 @@ use crate::{LONG, Site, TOKEN};
 
 /// A name that is longer than a tile, with markup.
 const LONG_NAME: &str = "Maximiliane <b>von</b> Hohenlohe-Schillingsfürst";
+const LAPTOP: (u32, u32) = (1366, 768);
+const PHONE: (u32, u32) = (390, 844);
 
 impl Site {
     /// Starts a site on which alice has a role, and all accounts have names.
@@ -48,6 +50,34 @@ impl Site {
     fn waits_for_tiles(&mut self, count: usize) {
         self.browser.waits_until(&format!("document.querySelectorAll('#found .person').length === {count}"));
     }
+
+    /// Adds people in six departments, so that the site has `count` people.
+    fn grow_to(&mut self, count: usize) {
+        let rows = (300..297 + count).map(|number| format!("{number},Person {number},Team {}", number % 6));
+        let file = format!("extension,name,department\n{}", Vec::from_iter(rows).join("\n"));
+        self.call_api("POST", "/v1/people/import?domain=vedette.test", &json!(file));
+    }
+
+    /// Opens the colleagues in a window of this size, and gives each of the `count` tiles a note and a paused agent.
+    fn open_full_tiles(&mut self, window: (u32, u32), count: usize) {
+        self.browser.resize(window);
+        self.browser.open("/reception");
+        self.waits_for_tiles(count);
+        self.browser.waits_until(&format!("followed.size >= {count}"));
+        self.browser.evaluate(
+            "receive(JSON.stringify([...followed.values()].map((person) => \
+             ({ ...person, note: 'At a customer till 3', agent: 'Paused: Lunch' }))))",
+        );
+    }
+
+    /// Returns the texts of tiles that are hidden, cut, outside the window's width, or have letters below `min_pixels`.
+    fn unreadable_texts(&mut self, tiles: &str, min_pixels: u32) -> Value {
+        self.browser.evaluate(&format!(
+            "all('{tiles} :is(.name, .note, .brief)', found).filter((text) => !text.clientWidth \
+             || text.scrollWidth > text.clientWidth + 1 || text.getBoundingClientRect().right > innerWidth \
+             || parseFloat(getComputedStyle(text).fontSize) < {min_pixels}).map((text) => text.textContent)"
+        ))
+    }
 }
 
 #[test]
@@ -69,7 +99,11 @@ fn reception_finds_a_person_and_sets_the_status_by_keyboard() {
 
     site.browser.waits_for("Saved.");
     site.browser
-        .waits_until("/Away since .*At the dentist/s.test(document.querySelector('#found').textContent)");
+        .waits_until("/At the dentist.*Away since /s.test(document.querySelector('#found').textContent)");
+    site.browser.fill("textbox", "Note", "Back at two");
+    site.browser.press("Enter");
+    site.browser.waits_for("The status stays as it is");
+    site.browser.waits_until("/Back at two.*Away since /s.test(found.textContent)");
     site.browser.look_at("reception-person");
     site.browser.click("button", "Add to favourites");
     site.browser.waits_for("Remove from favourites");
@@ -104,20 +138,41 @@ fn the_list_of_an_administrator_shows_25_people_on_a_laptop() {
 }
 
 #[test]
-fn the_compact_view_shows_100_people_on_a_laptop_and_a_small_wallboard_turns_its_pages() {
+fn forty_people_show_notes_and_queues_on_a_laptop_without_scrolling_and_whole_on_a_phone() {
     let Some(mut site) = Site::with_people("reception") else { return };
-    let rows = (300..397).map(|number| format!("{number},Person {number},Team {}", number % 8));
-    let file = format!("extension,name,department\n{}", Vec::from_iter(rows).join("\n"));
-    site.call_api("POST", "/v1/people/import?domain=vedette.test", &json!(file));
-    site.browser.resize((1366, 768));
+    site.grow_to(40);
+    site.log_in_at("/me");
 
-    site.log_in_at("/reception");
+    site.open_full_tiles(LAPTOP, 40);
 
-    site.waits_for_tiles(100);
-    site.browser.waits_until(
-        "[...document.querySelectorAll('#found .person')].map((tile) => tile.getBoundingClientRect())\
-         .every((box) => box.height > 0 && box.right <= 1366 && box.bottom + scrollY <= 768)",
-    );
+    assert_eq!(site.browser.evaluate("root.scrollHeight"), LAPTOP.1);
+    let height = site.browser.evaluate("found.offsetHeight");
+    assert!(height.as_u64().unwrap() > 380, "the people leave the screen empty: {height}");
+    // The long name is cut on a laptop.
+    assert_eq!(site.unreadable_texts("[data-who^=\"3\"]", 11), json!([]));
+    site.browser.shows(&["At a customer till 3", "Paused: Lunch"]);
+    site.browser.take_picture("colleagues-40-laptop");
+
+    site.open_full_tiles(PHONE, 40);
+
+    assert_eq!(site.unreadable_texts(".person", 14), json!([]));
+    assert_eq!(site.browser.evaluate("all('.person', found).every((tile) => tile.offsetHeight >= 44)"), true);
+    site.browser.take_picture("colleagues-40-phone");
+    site.ends();
+}
+
+#[test]
+fn two_hundred_people_stay_readable_and_a_small_wallboard_turns_its_pages() {
+    let Some(mut site) = Site::with_people("reception") else { return };
+    site.grow_to(200);
+    // Release 0.5.0 had a second view, and bookmarks name it.
+    site.log_in_at("/reception?view=dense");
+    site.waits_for_tiles(200);
+
+    site.open_full_tiles(LAPTOP, 200);
+
+    assert_eq!(site.unreadable_texts("[data-who^=\"3\"]", 12), json!([]));
+    site.browser.take_picture("colleagues-200-laptop");
     site.browser.resize((800, 400));
     site.browser.open("/wall?of=everybody");
     site.browser.waits_until("(usedAt = 0, turnPage(), scrollY > 0)");
@@ -247,8 +302,7 @@ fn a_screen_only_reads_and_ends_with_its_token() {
         &json!({ "name": "lobby", "role": "screen", "scope": "vedette.test" }),
     );
     site.browser.open("/login?next=/reception");
-    site.browser.fill("textbox", "Token", token["token"].as_str().unwrap());
-    site.browser.follow("button", "Log in with the token");
+    site.browser.log_in_with_token(token["token"].as_str().unwrap());
 
     site.browser.click("link", "Bob Müller");
     site.browser.waits_for("Add to favourites");
