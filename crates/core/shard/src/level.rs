@@ -65,6 +65,8 @@ pub enum Capability {
     Grants,
     /// The catalogue records the domains that tenants have lost.
     ReleasedDomains,
+    /// A stored PBX can have the settings `delegated` and `imports_people`.
+    DelegatedPbxs,
 }
 
 impl Level {
@@ -106,7 +108,7 @@ impl Capability {
             Watches | CallRulesOnKeys | RemovablePublications | People | LateRefreshes => Level::THIRD,
             TwoClocks | Makers | Admissions | Catalogue => Level::FOURTH,
             Flows | Merges | SharedStatus | TeamsReading | BarredWatchers => Level::FIFTH,
-            CheckedMoves | Grants | ReleasedDomains => Level::SIXTH,
+            CheckedMoves | Grants | ReleasedDomains | DelegatedPbxs => Level::SIXTH,
         }
     }
 }

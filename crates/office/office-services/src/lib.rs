@@ -139,6 +139,8 @@ impl Office for ManagerOffice {
         links.spawn("end of the hold", integrations.start_after_hold());
         links.spawn("hub of PBXs", self.pbx_hubs().hold_while_leading());
         background.spawn("kinds of PBXs", tasks::pbx_kinds::run(link.clone()));
+        background
+            .spawn("people from PBXs", tasks::pbx_people::run(link.clone(), self.services.people.clone()));
         background.spawn("watchers that PBXs bar", tasks::barred_watchers::run(link.clone()));
         background.spawn("end of the demo", tasks::demo::run(link.clone()));
         background.spawn("failed log-ins", tasks::logins::run(link.clone()));

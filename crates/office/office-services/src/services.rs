@@ -21,7 +21,7 @@ use tonic::service::Routes;
 use self::connectors::ConnectorsService;
 use self::logins::LoginsService;
 use self::pbxs::PbxsService;
-use self::people::PeopleService;
+pub use self::people::PeopleService;
 use self::usage::UsageService;
 use crate::state::OfficeLink;
 

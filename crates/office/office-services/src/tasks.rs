@@ -6,5 +6,6 @@ pub mod list_check;
 mod list_cost;
 pub mod logins;
 pub mod pbx_kinds;
+pub mod pbx_people;
 pub mod supplier;
 pub mod tenants;

@@ -100,7 +100,7 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
 pub enum ControlFailure {
     #[error(transparent)]
     Session(#[from] Loss),
-    #[error("the connection failed: {}", without_number(.0))]
+    #[error("the connection failed: {0}")]
     Socket(#[from] std::io::Error),
     #[error("{0}")]
     Unreachable(String),
@@ -589,24 +589,11 @@ async fn connect(pbx: &CheckedPbx, all: &Pbxs) -> Result<Box<dyn Socket>, Contro
         match opened.await.map_err(std::io::Error::from).flatten() {
             Ok(socket) => return Ok(socket),
             Err(error) => {
-                problem = problem.or(Some(format!(
-                    "cannot connect to {}: {}",
-                    server.address,
-                    without_number(&error)
-                )))
+                problem = problem.or(Some(format!("cannot connect to {}: {error}", server.address)))
             }
         }
     }
     Err(ControlFailure::Unreachable(problem.unwrap_or_default()))
-}
-
-/// Returns the words of an error without the system's number for it, which says nothing more to an administrator.
-fn without_number(error: &std::io::Error) -> String {
-    let mut text = error.to_string();
-    if let Some(code) = error.raw_os_error() {
-        text = text.replace(&format!(" (os error {code})"), "");
-    }
-    text
 }
 
 fn control_of(pbx: &CheckedPbx) -> Result<&Control, ControlFailure> {

@@ -50,6 +50,14 @@ pub struct PbxSettings {
     pub proxies: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub event_socket: Option<EventSocketSettings>,
+
+    // Level 5 refuses an entry with either of the following fields.
+    /// The people are imported from the control link at intervals.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub imports_people: bool,
+    /// The tenant's administrators may check the operator's entry, and change its features.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub delegated: bool,
     /// `--pbx` has made the whole entry.
     #[serde(skip)]
     pub is_of_flag: bool,
@@ -69,6 +77,25 @@ impl PbxSettings {
             ("event_socket", self.event_socket.is_some()),
         ];
         fields.into_iter().find(|(_, is_set)| *is_set).map(|(field, _)| field)
+    }
+
+    /// A switch with several domains is never delegated: its features would change for the other tenants too.
+    pub fn is_delegated(&self) -> bool {
+        self.delegated && self.domains.is_empty()
+    }
+
+    /// Returns the settings without the features, which the administrators of a delegated entry may change.
+    pub(crate) fn without_features(mut self) -> PbxSettings {
+        self.imports_people = false;
+        if let Some(ami) = &mut self.ami {
+            ami.calls = None;
+            ami.shares_dnd = false;
+            ami.queues = None;
+        }
+        if let Some(socket) = &mut self.event_socket {
+            socket.calls = None;
+        }
+        self
     }
 
     /// Returns whether managers subscribe at `server`. An upstream gets no subscriptions without an account: it must not trust the

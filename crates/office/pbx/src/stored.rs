@@ -82,6 +82,17 @@ impl StoredPbx {
         self.by_operator
     }
 
+    /// Returns whether the operator has delegated this entry, and `sent` changes only its features. Such a change keeps the operator's
+    /// passwords and addresses. A sent password always counts as another change, so the answer does not confirm a guessed password.
+    pub fn is_delegated_change(&self, sent: &[u8]) -> bool {
+        if !self.by_operator || !self.settings.is_delegated() {
+            return false;
+        }
+        let Ok(sent) = parse(sent) else { return false };
+        let sent = PbxSettings { domain: self.settings.domain.clone(), ..sent };
+        sent.without_features() == self.settings.clone().without_features()
+    }
+
     /// Stores the kind, unless the settings state a kind.
     pub fn propose_kind(&mut self, kind: PbxKind) {
         self.settings.kind.get_or_insert_with(|| kind.name().to_owned());
@@ -182,6 +193,24 @@ mod tests {
         ] {
             assert!(set(sent, Some(&stored), author).err().unwrap().contains("send it again"));
         }
+    }
+
+    #[test]
+    fn only_the_features_of_a_delegated_entry_are_open_to_its_tenant() {
+        let entry =
+            |delegated: bool| json!({ "delegated": delegated, "ami": { "server": "a.test", "user": "u" } });
+        let is_open = |delegated: bool, field: &str, value: Value| {
+            let mut sent = entry(delegated);
+            sent["ami"][field] = value;
+            set(entry(delegated), None, Operator).unwrap().is_delegated_change(sent.to_string().as_bytes())
+        };
+
+        assert!(is_open(true, "shares_dnd", json!(true)));
+        assert!(is_open(true, "calls", json!({ "context": "phones", "allowed": ["_1XX"] })));
+        assert!(!is_open(false, "shares_dnd", json!(true)));
+        assert!(!is_open(true, "server", json!("b.test")));
+        assert!(!is_open(true, "contexts", json!(["other"])));
+        assert!(!is_open(true, "password", json!("guess")));
     }
 
     #[test]

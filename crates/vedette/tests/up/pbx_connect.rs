@@ -27,7 +27,8 @@ fn one_command_gives_the_people_their_states_and_an_invitation_and_can_be_repeat
     assert_eq!(json(&server, &["people", "show", "101@acme.test"])["role"], "administrator");
     assert_eq!(json(&server, &["people", "show", "101@acme.test"])["name"], "Anna Berg");
     assert_eq!(json(&server, &["presence", "101@acme.test"])["status"], "available");
-    assert_ne!(json(&server, &["pbx", "acme.test"])["upstream"], true);
+    let entry = json(&server, &["pbx", "acme.test"]);
+    assert!(entry["upstream"] != true && entry["delegated"] == true, "{entry}");
     until("the demo has ended", || {
         json(&server, &["people", "show", "admin@vedette.test"])["blocked"] == true
     });
@@ -67,6 +68,20 @@ fn the_command_uses_the_entry_that_serves_the_domain_and_needs_no_sip_address() 
     assert!(mistyped.contains("no user and no phone in acne.test"), "{mistyped}");
     assert_eq!(json(&server, &["pbx"])["pbxs"].as_array().unwrap().len(), 1);
     assert!(!server.ctl(&["tenant"]).contains("acne.test"));
+}
+
+#[test]
+fn the_people_follow_a_pbx_without_an_import() {
+    let server = VEDETTE.up(&["--managers", "1"]);
+    let link = serde_json::json!({ "server": start_switch(DIRECTORY), "password": "secret" });
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, serde_json::json!({ "imports_people": true, "event_socket": link }).to_string())
+        .unwrap();
+    server.ctl(&["tenant", "set", "acme", "--domains", "acme.test"]);
+
+    server.ctl(&["pbx", "acme.test", "--set", file.path().to_str().unwrap()]);
+
+    until("102 is a person", || server.try_ctl(&["people", "show", "102@acme.test"]).is_ok());
 }
 
 #[test]

@@ -59,6 +59,10 @@ struct PbxFields {
     /// For operators: FreeSWITCH's event socket, with `server` and `password`; `lamps` and `calls` write to the PBX.
     #[schema(nullable = false)]
     event_socket: Option<Object>,
+    /// The people are imported from the control link every five minutes.
+    imports_people: Option<bool>,
+    /// In an operator's entry with one domain: the tenant may check it, and change `calls`, `shares_dnd`, `queues` and `imports_people`.
+    delegated: Option<bool>,
     #[schema(nullable = false)]
     state: Option<PbxState>,
 }

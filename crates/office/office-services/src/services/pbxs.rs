@@ -12,7 +12,7 @@ use document_kinds::DocumentKind;
 use metrics::counter;
 use pbx::{BadPbx, CallOrder, CheckedPbx, PbxAuthor, PbxSettings, StoredPbx};
 use presence_agent::api::BoardReader;
-use presence_agent::shard::WatcherStatus;
+use presence_agent::shard::{Capability, Level, WatcherStatus};
 use proto::v1::{
     CallStarted, CheckPbxRequest, ConnectorRights, ListPbxsRequest, Pbx, PbxCheck, PbxLink, PbxList,
     PbxRemoved, RemovePbxRequest, SetPbxRequest, StartCallRequest,
@@ -255,21 +255,33 @@ fn planned(
     sent: &[u8],
     before: &[u8],
 ) -> Result<(StoredPbx, CheckedPbx), Status> {
-    let author = if rights.is_operator { PbxAuthor::Operator } else { PbxAuthor::Tenant };
     let entries = api.integrations.entries();
     let before = StoredPbx::read(before);
+    let acts_as_operator =
+        rights.is_operator || before.as_ref().is_some_and(|before| before.is_delegated_change(sent));
+    let author = if acts_as_operator { PbxAuthor::Operator } else { PbxAuthor::Tenant };
     // A tenant's entry would take the calls of its phones away from the operator's PBX.
     let present =
         before.as_ref().map(StoredPbx::settings).or_else(|| Some(entries.pbx(domain)?.settings.clone()));
     let is_locked = api.locks_entries_for(rights) && before.as_ref().is_some_and(StoredPbx::by_operator);
-    if is_locked
-        || !rights.is_operator && present.is_some_and(|present| present.field_for_operators().is_some())
+    if !acts_as_operator
+        && (is_locked || present.is_some_and(|present| present.field_for_operators().is_some()))
     {
         return Err(of_operator("ask the operator for the change"));
     }
     let refusal = |bad| bad_request(&bad, author);
     let stored = StoredPbx::new(domain, sent, before.as_ref(), author).map_err(refusal)?;
     let pbx = api.integrations.pbx_settings().check(&stored).map_err(refusal)?;
+    // A manager of 0.5.0 could not read the entry, and would stop using the PBX.
+    let needs_level_6 = pbx.settings.delegated || pbx.settings.imports_people;
+    if needs_level_6 && !Level::new(api.topology.borrow().level).has(Capability::DelegatedPbxs) {
+        let error = "`delegated` and `imports_people` need all managers to be upgraded";
+        return Err(refused(
+            Code::FailedPrecondition,
+            error,
+            "repeat this after `vedette ctl upgrade finish`",
+        ));
+    }
     if pbx_of_flag(api, domain).is_some_and(|of_flag| !of_flag.is_completed_by(&pbx)) {
         let error = format!("the PBX of {domain} is set by --pbx, which wins");
         let hint = "keep its `server`, `kind`, `upstream`, `vouches` and `domains`, or start the managers without the flag";
@@ -284,7 +296,7 @@ fn planned(
     Ok((stored, pbx))
 }
 
-/// Returns the PBX that serves a domain, for a check. A tenant does not use the operator's passwords and networks.
+/// Returns the PBX that serves a domain, for a check. A tenant uses the operator's passwords and networks only if the entry is delegated.
 fn present_pbx(api: &OfficeApi, rights: &ConnectorRights, domain: &str) -> Result<Arc<CheckedPbx>, Status> {
     let entries = api.integrations.entries();
     if let Some(Integration { runnable: Err(problem), .. }) = entries.pbxs.get(domain) {
@@ -292,7 +304,7 @@ fn present_pbx(api: &OfficeApi, rights: &ConnectorRights, domain: &str) -> Resul
         return Err(refused(Code::FailedPrecondition, error, "correct its settings"));
     }
     let pbx = entries.pbx(domain).ok_or_else(|| no_pbx(domain))?;
-    if !rights.is_operator && pbx.guard.is_none() {
+    if !rights.is_operator && pbx.guard.is_none() && !pbx.settings.is_delegated() {
         return Err(of_operator("ask the operator to check it"));
     }
     Ok(pbx)

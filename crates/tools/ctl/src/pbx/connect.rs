@@ -51,6 +51,10 @@ pub struct Connect {
     /// The extension or the name of the person who is invited as administrator
     #[arg(long, value_name = "PERSON")]
     admin: String,
+    /// Whether the company's administrators may switch on calls, do not disturb and queues on the page Phone system. A provider passes false
+    /// [default: true for the first PBX]
+    #[arg(long, value_name = "BOOL")]
+    delegate: Option<bool>,
     /// The URL at which people reach the pages [default: that of the API]
     #[arg(long, value_name = "URL")]
     base_url: Option<Url>,
@@ -83,6 +87,11 @@ pub async fn run(client: &Client, args: Connect, out: &mut Output<'_>) -> Result
     if let Some((settings, _)) = &checked {
         client.call(routes::SET_PBX.at([entry]).file(JSON, settings.to_string())).await?;
         step_done(out, "PBX", "accepts the log-in, and is stored")?;
+        // A cluster that has a PBX already may be a provider's, whose customers must not choose what they dial.
+        let is_first = pbxs.is_empty() && args.domains.is_none();
+        if let Some(is_delegated) = args.delegate.or(is_first.then_some(true)) {
+            delegate(client, entry, settings.clone(), is_delegated, out).await?;
+        }
     } else {
         step_done(out, "PBX", &format!("the entry of {entry} serves this domain too"))?;
     }
@@ -219,6 +228,30 @@ async fn checked(
         settings["kind"] = json!(kind);
     }
     Ok((settings, check.parking_slots))
+}
+
+/// Stores `delegated` by a write of its own, because the command must also work while a cluster cannot store that setting yet.
+async fn delegate(
+    client: &Client,
+    entry: &str,
+    mut settings: Value,
+    is_delegated: bool,
+    out: &mut Output<'_>,
+) -> Result<(), Failure> {
+    settings["delegated"] = json!(is_delegated);
+    match client.call(routes::SET_PBX.at([entry]).file(JSON, settings.to_string())).await {
+        Ok(_) if is_delegated => {
+            step_done(
+                out,
+                "page",
+                "administrators switch on calls and queues under Phone system; --delegate false forbids that",
+            )?;
+        }
+        Ok(_) => {}
+        Err(failure @ Failure::Refused { .. }) => warn(&format!("--delegate was not stored: {failure}")),
+        Err(failure) => return Err(failure),
+    }
+    Ok(())
 }
 
 /// Refuses a domain in which a shared switch has no user, because its name is probably mistyped.

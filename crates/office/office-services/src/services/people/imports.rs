@@ -8,7 +8,7 @@ use catalogue::{BadChangeKind, Editor, Tenancy, domain_of};
 use control_link::PbxHosts;
 use futures_util::{StreamExt, stream};
 use placement::PresentityKey;
-use presence_agent::api::{ApiReply, Write};
+use presence_agent::api::{Actor, ApiReply, Write};
 use presence_agent::shard::CommandRefusal;
 use proto::v1::{self, ConnectorRights, ImportPiece, ImportRow, ImportSource, PersonFields};
 use provisioning::{ImportOptions, ImportPlan, Importer, RowAction, RowSource};
@@ -131,6 +131,29 @@ pub async fn import(
             let piece = ImportPiece { stored: rows_to_store(&first) as u32, version, ..first };
             Ok(stream::iter([Ok(piece)]).boxed())
         }
+    }
+}
+
+impl PeopleService {
+    /// Imports the people of a domain from its PBX, as an administrator would who answers no question and confirms no large change.
+    pub async fn import_from_pbx(&self, domain: &str) -> Result<(), Status> {
+        let actor = Actor { who: "phone system".to_owned(), door: "pbx".to_owned(), ..Actor::default() };
+        let write = Write { actor: Some(actor.into()), ..Write::internal() };
+        let request = v1::ImportRequest {
+            rights: Some(ConnectorRights { is_operator: false, domains: vec![domain.to_owned()] }),
+            source: ImportSource::Pbx.into(),
+            domain: domain.to_owned(),
+            ..Default::default()
+        };
+        let mut pieces = import(self, write, request).await?;
+        while let Some(piece) = pieces.next().await {
+            if piece?.rows.iter().any(|row| row.action == RowAction::Refused.name()) {
+                return Err(Status::failed_precondition(
+                    "an extension is refused; the preview of an import names it",
+                ));
+            }
+        }
+        Ok(())
     }
 }
 
