@@ -56,6 +56,7 @@ def colleague(command: str) -> None:
     accept_invitation("administrator", output)
     check("the administrator has the administration", lambda: "Phone 105" in browse("administrator", "/admin"))
     check("the session's cookie needs TLS", lambda: "\tTRUE\t" in Path("administrator.cookies").read_text())
+    features()
     invitations = ctl(snippet("first-invitations"))
     accept_invitation("colleague", next(line for line in invitations.splitlines() if f"104@{DOMAIN}" in line))
     page = browse("colleague", "/reception")
@@ -71,6 +72,23 @@ def colleague(command: str) -> None:
     check("the proxy hides the metrics", lambda: status_of("/metrics") == "404")
     check("a stranger reads no state", lambda: status_of(f"/v1/presence/103@{DOMAIN}") == "401")
     check("a repetition invites no administrator who can log in", lambda: "has a log-in already" in ctl(command))
+
+
+def features() -> None:
+    """The user of the manual has only the rights to read, so each feature must name the right that it lacks."""
+    page = browse("administrator", "/admin/pbx")
+    check("the administrator has the form of the features", lambda: "What the pages may do" in page, page, 1)
+    token = found(r'name="form" value="([^"]*)"', page)
+
+    def save(fields: str) -> str:
+        return browse("administrator", "/admin/pbx", "--data", f"form={token}&do=save&{fields}")
+
+    tested = save("calls=yes&allowed=_1XX&context=from-internal&shares_dnd=yes")
+    texts = ("Calls from the pages", "add `originate` to", "Shared do not disturb", "add `call` and `system` to")
+    check("the form names the missing rights", lambda: all(text in tested for text in texts), tested, 1)
+    saved = save("imports_people=yes")
+    check("the link works without these features", lambda: "Saved." in saved and "does not work" not in saved, saved, 1)
+    check("the command has named the parking slots", lambda: "701" in ctl(f"ctl list parking@{DOMAIN}"))
 
 
 def second_step(pbx: Asterisk, service: Process, command: str) -> None:
