@@ -22,6 +22,8 @@ struct PeoplePage<'a> {
     search: &'a str,
     department: &'a str,
     departments: Vec<v1::Department>,
+    /// Only phones that register through Vedette are known, so an empty column would suggest that nobody has a phone.
+    shows_phones: bool,
     people: Vec<ManagedPerson>,
     /// The same extension may be in several domains.
     shows_domains: bool,
@@ -88,6 +90,7 @@ pub async fn page(visit: Visit) -> Answer {
         search,
         department,
         departments: found.departments,
+        shows_phones: people.iter().any(|row| row.is_registered),
         people,
         shows_domains: visit.caller().rights.as_ref().is_none_or(|rights| rights.domains().len() != 1),
         first: offset as usize + 1,

@@ -303,6 +303,7 @@ refusal-zone = { $value } ist keine Zeitzone
 refusal-write-zone = schreiben Sie Kontinent und Stadt auf Englisch, etwa Europe/Berlin
 refusal-summer-time = die Zeitzone { $zone } hat keine Sommerzeit; geben Sie eine Stadt an, etwa { $city }
 refusal-shadowed = an { $target } geht kein Anruf, solange eine andere Weiterleitung jederzeit gilt
+refusal-voicemail-first = die Weiterleitung an { $target } wartet 20 Sekunden, die Mailbox von FreePBX meldet sich aber meist nach 15; die Klingeldauer muss kürzer sein als die der Telefonanlage
 refusal-office-idle = „Verfügbar“ hat eigene Weiterleitungen, daher gelten die Bürozeiten in diesem Status nicht
 refusal-hours-over = die Zeiten „{ $hours }“ treten nicht mehr ein
 refusal-quiet-idle = „Nicht stören“ weist Anrufe ab und leitet sie nicht an { $target } weiter

@@ -450,6 +450,7 @@ refusal-several-targets = { $value } has several numbers, and a call goes to one
 refusal-delay = { $value } is not a time to ring
 refusal-write-zone = write a continent and a city, such as Europe/Vienna
 refusal-shadowed = no call goes to { $target } while another forwarding applies at all times
+refusal-voicemail-first = the forwarding to { $target } waits 20 seconds, but FreePBX's voicemail usually answers after 15; let it ring for fewer seconds than the phone system does
 refusal-office-idle = “Available” has its own forwarding, so the office hours do not apply in that status
 refusal-hours-over = the hours "{ $hours }" never come again
 refusal-save-quiet = press “Save” under “Do not disturb” to change that

@@ -14,7 +14,7 @@ use super::{ImportOptions, RowSource, extensions_in, limited};
 
 /// The supplier of a PBX's export that has no ids, and no mail addresses but those to which voicemail is sent.
 pub(super) const VOICEMAIL: &str = "file:voicemail";
-const PBX: &str = "pbx";
+pub(super) const PBX: &str = "pbx";
 /// The characters of the name of a file's supplier that count.
 const MAX_SUPPLIER: usize = 32;
 /// The bytes of the user name and the attributes of SCIM.

@@ -9,7 +9,7 @@ use proto::v1::Person;
 
 use super::Matcher;
 use crate::import::comparison::is_short_for;
-use crate::import::rows::{Match, MatchedBy, Outcome, Row, VOICEMAIL};
+use crate::import::rows::{Match, MatchedBy, Outcome, PBX, Row, VOICEMAIL};
 use crate::import::sentences::user_of;
 use crate::import::{ImportPlan, MIN_TRUNK_DIGITS, RowSource, extensions_in, limited};
 
@@ -78,7 +78,7 @@ impl Matcher<'_> {
     /// Returns the words of all names in the export of a PBX.
     fn all_words(&self, rows: &[Row]) -> BTreeSet<String> {
         let mut words = BTreeSet::new();
-        if rows.iter().any(|row| row.record.supplier == VOICEMAIL && row.fields.email.is_some()) {
+        if rows.iter().any(has_voicemail_address) {
             for row in rows {
                 words.extend(name_words(row.fields.name()).into_iter().filter(|word| is_name(word)));
             }
@@ -88,7 +88,7 @@ impl Matcher<'_> {
 
     /// The voicemail of a hotline or of a successor may go to a colleague, whose mail address then says nothing about the row.
     fn drop_foreign_voicemail(&self, row: &mut Row, all_words: &BTreeSet<String>) {
-        if row.record.supplier != VOICEMAIL || row.fields.email().is_empty() {
+        if !has_voicemail_address(row) {
             return;
         }
         let owner = self.owner_of_mail(row);
@@ -285,6 +285,11 @@ impl Matcher<'_> {
 
 fn guessed(row: &Row) -> Option<&str> {
     row.guess.as_ref().map(|guess| guess.address.as_str())
+}
+
+/// Returns whether the row's mail address is the one to which a PBX sends voicemail.
+fn has_voicemail_address(row: &Row) -> bool {
+    [VOICEMAIL, PBX].contains(&row.record.supplier.as_str()) && !row.fields.email().is_empty()
 }
 
 fn is_guessed_by_id(row: &Row) -> bool {
