@@ -345,10 +345,10 @@ impl Deliveries {
         self.takeover.pop()
     }
 
-    /// Records that the subscriptions which are still queued cannot be notified at once.
+    /// Records that the subscriptions which are still queued cannot be notified at once. `domain_of` returns a hash.
     #[inline]
-    pub fn begin_wait(&mut self, now: Instant) {
-        self.queue.begin_wait(now);
+    pub fn begin_wait(&mut self, now: Instant, domain_of: impl Fn(SubscriptionId) -> u64) {
+        self.queue.begin_wait(now, domain_of);
     }
 
     /// Returns since when the oldest queued subscription waits. A watcher that does not answer has a NOTIFY in flight or a retry, and so
@@ -374,7 +374,9 @@ impl Deliveries {
     pub fn defers(
         &mut self,
         id: SubscriptionId,
+        now: Instant,
         dispatcher_of: impl FnOnce(Option<NextHop>) -> Option<SocketAddr>,
+        domain_of: impl Fn(SubscriptionId) -> u64,
     ) -> bool {
         if !self.queue.lagging.is_empty()
             && let Some(delivery) = self.owned.get_mut(&id)
@@ -383,7 +385,7 @@ impl Deliveries {
             && self.queue.lagging.contains(&dispatcher)
         {
             delivery.turn = Turn::InQueue;
-            self.queue.defer(id, dispatcher);
+            self.queue.defer(id, dispatcher, domain_of(id), now);
             return true;
         }
         false

@@ -1,7 +1,11 @@
-//! The order in which subscriptions get their NOTIFYs. Those behind a dispatcher that lags wait apart, so that they delay no others.
+//! The order in which subscriptions get their NOTIFYs.
+//!
+//! Most subscriptions leave the queue at once. Those that stay wait by domain, and the domains take turns, so that the burst of one
+//! customer delays only that customer. Those behind a dispatcher that lags have no turn until it has caught up.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
+use std::ops::Bound;
 
 use sip::Instant;
 
@@ -9,85 +13,112 @@ use crate::shard::SubscriptionId;
 
 #[derive(Debug, Default)]
 pub(crate) struct SendQueue {
-    new: TimedQueue,
-    /// By the next hop, which lagged at their turn. No queue is empty.
-    deferred: BTreeMap<SocketAddr, TimedQueue>,
+    /// Added since the last [`Self::begin_wait`].
+    new: VecDeque<SubscriptionId>,
+    /// Each subscription with the beginning of its wait. No lane is empty.
+    waiting: BTreeMap<Lane, VecDeque<(SubscriptionId, Instant)>>,
+    last_turn: Lane,
     pub lagging: BTreeSet<SocketAddr>,
 }
 
-/// A queue that knows since when its entries wait. Most entries leave it at once, so only those that stay get a time.
-#[derive(Debug, Default)]
-struct TimedQueue {
-    ids: VecDeque<SubscriptionId>,
-    /// The first `timed` entries in batches, each with its number of entries and its time.
-    batches: VecDeque<(usize, Instant)>,
-    timed: usize,
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Lane {
+    /// Known only if it has lagged at the turn of the subscription.
+    next_hop: Option<SocketAddr>,
+    /// A hash.
+    domain: u64,
 }
 
 impl SendQueue {
     pub fn push(&mut self, id: SubscriptionId) {
-        self.new.ids.push_back(id);
+        self.new.push_back(id);
     }
 
     /// Keeps a subscription until its next hop no longer lags.
-    pub fn defer(&mut self, id: SubscriptionId, next_hop: SocketAddr) {
-        self.deferred.entry(next_hop).or_default().ids.push_back(id);
+    pub fn defer(&mut self, id: SubscriptionId, next_hop: SocketAddr, domain: u64, now: Instant) {
+        self.waiting.entry(Lane { next_hop: Some(next_hop), domain }).or_default().push_back((id, now));
     }
 
     pub fn has_next(&self) -> bool {
-        !self.new.ids.is_empty() || self.deferred.keys().any(|hop| !self.lagging.contains(hop))
+        !self.new.is_empty() || self.first_open_lane(Bound::Unbounded).is_some()
     }
 
-    /// Returns the deferred subscriptions first, because they are older.
+    /// Returns the waiting subscriptions first, because they are older.
     pub fn pop(&mut self) -> Option<SubscriptionId> {
-        let Some((&hop, queue)) = self.deferred.iter_mut().find(|(hop, _)| !self.lagging.contains(hop))
-        else {
-            return self.new.pop();
+        let next = self.first_open_lane(Bound::Excluded(self.last_turn));
+        let Some(lane) = next.or_else(|| self.first_open_lane(Bound::Unbounded)) else {
+            return self.new.pop_front();
         };
-        let id = queue.pop();
-        if queue.ids.is_empty() {
-            self.deferred.remove(&hop);
+        self.last_turn = lane;
+        let ids = self.waiting.get_mut(&lane)?;
+        let (id, _) = ids.pop_front()?;
+        if ids.is_empty() {
+            self.waiting.remove(&lane);
         }
-        id
+        Some(id)
     }
 
     /// Records that the subscriptions which were added since the last call wait from `now` on.
     #[inline]
-    pub fn begin_wait(&mut self, now: Instant) {
-        self.new.begin_wait(now);
-        if !self.deferred.is_empty() {
-            self.deferred.values_mut().for_each(|queue| queue.begin_wait(now));
+    pub fn begin_wait(&mut self, now: Instant, domain_of: impl Fn(SubscriptionId) -> u64) {
+        while let Some(id) = self.new.pop_front() {
+            let lane = Lane { next_hop: None, domain: domain_of(id) };
+            self.waiting.entry(lane).or_default().push_back((id, now));
         }
     }
 
     /// Returns since when the oldest subscription waits for which `is_due` is true.
     pub fn waits_since(&self, is_due: impl Fn(SubscriptionId) -> bool) -> Option<Instant> {
-        self.deferred.values().chain([&self.new]).filter_map(|queue| queue.waits_since(&is_due)).min()
+        let oldest = self.waiting.values().filter_map(|ids| ids.iter().find(|(id, _)| is_due(*id)));
+        oldest.map(|(_, since)| *since).min()
+    }
+
+    fn first_open_lane(&self, mut from: Bound<Lane>) -> Option<Lane> {
+        loop {
+            let (&lane, _) = self.waiting.range((from, Bound::Unbounded)).next()?;
+            if lane.next_hop.is_none_or(|hop| !self.lagging.contains(&hop)) {
+                return Some(lane);
+            }
+            from = Bound::Excluded(Lane { domain: u64::MAX, ..lane });
+        }
     }
 }
 
-impl TimedQueue {
-    fn pop(&mut self) -> Option<SubscriptionId> {
-        if let Some((entries, _)) = self.batches.front_mut() {
-            self.timed -= 1;
-            *entries -= 1;
-            if *entries == 0 {
-                self.batches.pop_front();
-            }
-        }
-        self.ids.pop_front()
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The hundreds of an id are its domain.
+    fn waiting(ids: impl IntoIterator<Item = u64>) -> SendQueue {
+        let mut queue = SendQueue::default();
+        ids.into_iter().for_each(|id| queue.push(SubscriptionId(id)));
+        queue.begin_wait(Instant(0), |id| id.0 / 100);
+        queue
     }
 
-    #[inline]
-    fn begin_wait(&mut self, now: Instant) {
-        if self.ids.len() > self.timed {
-            self.batches.push_back((self.ids.len() - self.timed, now));
-            self.timed = self.ids.len();
-        }
+    fn popped(queue: &mut SendQueue) -> Vec<u64> {
+        std::iter::from_fn(|| queue.pop()).map(|id| id.0).collect()
     }
 
-    fn waits_since(&self, is_due: impl Fn(SubscriptionId) -> bool) -> Option<Instant> {
-        let times = self.batches.iter().flat_map(|(entries, since)| std::iter::repeat_n(*since, *entries));
-        self.ids.iter().zip(times).find(|(id, _)| is_due(**id)).map(|(_, since)| since)
+    #[test]
+    fn a_domain_does_not_wait_for_the_end_of_another_domains_burst() {
+        let mut queue = waiting([100, 101, 102, 103, 200, 201]);
+
+        assert_eq!(popped(&mut queue), [100, 200, 101, 201, 102, 103]);
+    }
+
+    #[test]
+    fn the_burst_behind_a_dispatcher_that_has_caught_up_takes_turns_too() {
+        let hop = "192.0.2.1:5060".parse().unwrap();
+        let mut queue = waiting([200]);
+        queue.lagging.insert(hop);
+        (100..103).for_each(|id| queue.defer(SubscriptionId(id), hop, 1, Instant(0)));
+        queue.defer(SubscriptionId(300), hop, 3, Instant(0));
+        assert_eq!(popped(&mut queue), [200]);
+        assert!(!queue.has_next());
+
+        queue.lagging.clear();
+
+        assert_eq!(popped(&mut queue), [100, 300, 101, 102]);
     }
 }

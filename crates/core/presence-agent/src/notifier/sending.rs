@@ -45,6 +45,8 @@ impl Notifier {
     /// the queue waits. Returns early when a question to billing is open, so that the caller can apply a cached answer
     /// before the next NOTIFY.
     pub fn send_queued(&mut self, cx: &mut Context<'_>) {
+        let (shard, now) = (cx.shard, cx.now.monotonic);
+        let domain_of = |id| shard.subscription(id).map_or(0, |subscription| hash_of_domain(subscription));
         while !cx.outbox.has_questions() {
             if let Some((id, user)) = self.peers.next_changed() {
                 self.lists.mark_entry(id, &user);
@@ -55,13 +57,13 @@ impl Notifier {
                 self.deliveries.compare_again(id);
                 self.continue_fetch(cx, id);
             } else if !cx.now.has_lease() || !self.deliveries.has_next() || self.allowance == 0 {
-                return self.deliveries.begin_wait(cx.now.monotonic);
+                return self.deliveries.begin_wait(now, domain_of);
             } else if !self.clients.has_room() {
-                self.deliveries.begin_wait(cx.now.monotonic);
+                self.deliveries.begin_wait(now, domain_of);
                 return cx.outbox.note_full(Bound::ClientTransactions);
             } else if let Some(id) = self.deliveries.next_in_queue() {
                 self.allowance -= 1;
-                if self.deliveries.defers(id, |stored| dispatcher_of(cx, id, stored)) {
+                if self.deliveries.defers(id, now, |stored| dispatcher_of(cx, id, stored), domain_of) {
                     log_subscription!(
                         cx.shard.subscription(id),
                         cause = "the dispatcher lags",
@@ -473,4 +475,9 @@ impl Notifier {
         }
         shown
     }
+}
+
+fn hash_of_domain(subscription: &Subscription) -> u64 {
+    let domain = subscription.dialog.presentity().rsplit('@').next().unwrap_or_default();
+    placement::hash(domain.as_bytes())
 }

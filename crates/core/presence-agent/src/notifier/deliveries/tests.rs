@@ -258,7 +258,7 @@ fn the_wait_is_that_of_the_oldest_subscription_that_is_still_queued() {
     for id in 1..=3 {
         deliveries.own(SubscriptionId(id), 1, Position(0));
         deliveries.wake(SubscriptionId(id), Position(5));
-        deliveries.begin_wait(Instant(id * 1_000));
+        deliveries.begin_wait(Instant(id * 1_000), |_| 0);
     }
     assert_eq!(deliveries.waits_since(), Some(Instant(1_000)));
 
@@ -273,7 +273,7 @@ fn a_watcher_that_does_not_answer_causes_no_wait() {
     let mut deliveries = notified();
 
     deliveries.wake(ID, Position(6));
-    deliveries.begin_wait(Instant(1_000));
+    deliveries.begin_wait(Instant(1_000), |_| 0);
 
     assert_eq!(deliveries.waits_since(), None);
 }
