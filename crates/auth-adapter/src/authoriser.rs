@@ -138,18 +138,22 @@ struct PendingCall {
     outdated: bool,
 }
 
-/// Billing fails, and the cache has no usable answer.
+/// Why a request for which the cache has no usable answer gets none from billing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "billing gives no usable answer, and none is cached: retry later, or read the cause in the log of the auth-adapter"
-)]
-pub struct Unavailable;
+pub enum NoAnswer {
+    #[error(
+        "billing gives no usable answer, and none is cached: retry later, or read the cause in the log of the auth-adapter"
+    )]
+    Unavailable,
+    #[error("too many requests wait for billing (`auth.queue`), and no answer is cached: retry later")]
+    QueueFull,
+}
 
 #[expect(clippy::large_enum_variant, reason = "it is returned once and never stored")]
 enum Lookup {
     Cached(AuthoriseResponse),
     Pending(CallResult),
-    Unavailable,
+    NotAsked(NoAnswer),
 }
 
 impl Authoriser {
@@ -191,7 +195,7 @@ impl Authoriser {
     pub async fn authorise(
         self: &Arc<Self>,
         message: AuthoriseRequest,
-    ) -> Result<AuthoriseResponse, Unavailable> {
+    ) -> Result<AuthoriseResponse, NoAnswer> {
         self.authorise_with(message, RequestWait::default()).await
     }
 
@@ -200,7 +204,7 @@ impl Authoriser {
         self: &Arc<Self>,
         message: AuthoriseRequest,
         wait: RequestWait,
-    ) -> Result<AuthoriseResponse, Unavailable> {
+    ) -> Result<AuthoriseResponse, NoAnswer> {
         let request = match AuthorisationRequest::of(message) {
             Ok(request) => Arc::new(request),
             Err(invalid) => {
@@ -221,7 +225,7 @@ impl Authoriser {
                 Some(answer) => Ok(answer.for_request(arrived_at)),
                 None => self.without_billing(&request),
             },
-            Lookup::Unavailable => self.without_billing(&request),
+            Lookup::NotAsked(cause) => self.without_billing(&request).or(Err(cause)),
         };
         metrics::request(Some(request.method), answer.as_ref().map_or("unavailable", outcome));
         answer
@@ -454,12 +458,13 @@ impl Authoriser {
             Digests::Read => request.key_with_digest().unwrap_or_else(|| request.key()),
             Digests::Ignored => request.key(),
         };
-        let call =
-            state.join_call(&key, priority).or_else(|| self.queue_call(&mut state, key, request, priority));
-        call.map_or(Lookup::Unavailable, Lookup::Pending)
+        if let Some(call) = state.join_call(&key, priority) {
+            return Lookup::Pending(call);
+        }
+        self.queue_call(&mut state, key, request, priority).map_or_else(Lookup::NotAsked, Lookup::Pending)
     }
 
-    fn without_billing(&self, request: &AuthorisationRequest) -> Result<AuthoriseResponse, Unavailable> {
+    fn without_billing(&self, request: &AuthorisationRequest) -> Result<AuthoriseResponse, NoAnswer> {
         let now = self.now();
         let found = self.state.lock().cache.find(request, now);
         let answer = match found {
@@ -474,7 +479,7 @@ impl Authoriser {
         Ok(answer.repeated(Duration::ZERO))
     }
 
-    fn when_down(&self, request: &AuthorisationRequest) -> Result<AuthoriseResponse, Unavailable> {
+    fn when_down(&self, request: &AuthorisationRequest) -> Result<AuthoriseResponse, NoAnswer> {
         // `Open` applies only if billing is down. If it also applied while billing is busy or has invalid data for one account, a flood of
         // requests would switch passwords off. Nor does it apply within a dialog, where it would admit a watcher that waits for approval.
         let is_down = self.state.lock().breaker.is_down(self.now());
@@ -486,7 +491,7 @@ impl Authoriser {
             }
             Fallback::Closed | Fallback::Open => {
                 metrics::when_down(request.method, "closed");
-                Err(Unavailable)
+                Err(NoAnswer::Unavailable)
             }
         }
     }

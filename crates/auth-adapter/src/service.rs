@@ -28,7 +28,7 @@ use tonic::transport::Server;
 use tonic::{Request, Response, Status, Streaming};
 use tracing::warn;
 
-use crate::authoriser::{Authoriser, RequestWait};
+use crate::authoriser::{Authoriser, NoAnswer, RequestWait};
 use crate::backend::accounts_file::{AccountsFile, LoadError};
 use crate::backend::billing::Billing;
 use crate::backend::http_json::HttpJson;
@@ -353,7 +353,8 @@ async fn authorise_numbered(
         Ok(response) => NumberedAuthoriseResponse { response: Some(response), ..numbered },
         Err(failure) => {
             let is_unclear = authoriser.is_unclear(&account);
-            NumberedAuthoriseResponse { failure: failure.to_string(), is_unclear, ..numbered }
+            let is_queue_full = failure == NoAnswer::QueueFull;
+            NumberedAuthoriseResponse { failure: failure.to_string(), is_unclear, is_queue_full, ..numbered }
         }
     })
 }

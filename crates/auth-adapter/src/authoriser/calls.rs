@@ -11,7 +11,9 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 use tracing::debug;
 
-use super::{Authoriser, CallAnswer, CallResult, MARKS_EXPECTED_FOR, MAX_CALLS, PendingCall, State};
+use super::{
+    Authoriser, CallAnswer, CallResult, MARKS_EXPECTED_FOR, MAX_CALLS, NoAnswer, PendingCall, State,
+};
 use crate::backend::BillingFailure;
 use crate::breaker::Permit;
 use crate::metrics;
@@ -37,17 +39,17 @@ struct CallGuard {
 }
 
 impl Authoriser {
-    /// Queues a call. Returns `None` while calls are paused, and if the domain has its share of the queue.
+    /// Queues a call. Fails while calls are paused, and if the domain has its share of the queue.
     pub(super) fn queue_call(
         self: &Arc<Self>,
         state: &mut State,
         key: CacheKey,
         request: &Arc<AuthorisationRequest>,
         priority: CallPriority,
-    ) -> Option<CallResult> {
+    ) -> Result<CallResult, NoAnswer> {
         let now = self.now();
         if state.breaker.is_paused(now) || self.skips_call(state, &key, now) {
-            return None;
+            return Err(NoAnswer::Unavailable);
         }
         let (sender, result) = watch::channel(None);
         let call = QueuedCall { key: key.clone(), request: request.clone(), result: sender };
@@ -56,7 +58,7 @@ impl Authoriser {
             debug!(domain, "The queue of calls to billing is full (`auth.queue`)");
             counter!(metrics::FULL).increment(1);
             state.recent.refused(now);
-            return None;
+            return Err(NoAnswer::QueueFull);
         };
         let pending = PendingCall {
             request: request.clone(),
@@ -66,7 +68,7 @@ impl Authoriser {
         };
         state.pending_calls.insert(key, pending);
         self.start_calls(state, now);
-        Some(result)
+        Ok(result)
     }
 
     /// Returns and caches the answer, if the back end has it from the call for another request.

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use proto::v1::Digest;
 use runtime::Supervisor;
 
+use super::NoAnswer::Unavailable;
 use super::*;
 use crate::accounts::Accounts;
 use crate::backend::accounts_file::AccountsFile;
@@ -113,16 +114,16 @@ impl Tested {
         Tested::with(rules(), script)
     }
 
-    async fn ask(&self, account: &str) -> Result<AuthoriseResponse, Unavailable> {
+    async fn ask(&self, account: &str) -> Result<AuthoriseResponse, NoAnswer> {
         self.authoriser.authorise(message(account)).await
     }
 
-    async fn refresh(&self, account: &str) -> Result<AuthoriseResponse, Unavailable> {
+    async fn refresh(&self, account: &str) -> Result<AuthoriseResponse, NoAnswer> {
         self.authoriser.authorise(AuthoriseRequest { proof: Proof::Dialog.into(), ..message(account) }).await
     }
 
     /// Asks as a manager that lets the request wait for its turn.
-    async fn queue(&self, message: AuthoriseRequest) -> Result<AuthoriseResponse, Unavailable> {
+    async fn queue(&self, message: AuthoriseRequest) -> Result<AuthoriseResponse, NoAnswer> {
         let wait = RequestWait { max: MAX_WAIT, is_background: false };
         self.authoriser.authorise_with(AuthoriseRequest { deadline_ms: 800, ..message }, wait).await
     }

@@ -84,6 +84,7 @@ pub fn authorisation(response: v1::AuthoriseResponse) -> Authorisation {
         expired_for: response.expired_seconds.map(|seconds| Duration::from_secs(seconds.into())),
         stale_seconds: None,
         is_unclear: false,
+        limit: None,
         max_expires: response.max_expires,
         max_subscriptions: response.max_subscriptions,
         publishes_for_domain: response.publishes_for_domain,

@@ -87,13 +87,17 @@ impl Agent {
 
     /// Handles a command that was not proposed and never will be committed. The client gets a 503.
     pub fn handle_failed(&mut self, ticket: Ticket, now: Now) {
+        self.refuse_command(ticket, &Refusal::Unavailable, now);
+    }
+
+    pub(super) fn refuse_command(&mut self, ticket: Ticket, refusal: &Refusal, now: Now) {
         match self.outbox.pending.take(ticket) {
             Some(Waiting::Commit { client, .. }) => {
                 log_request!(
                     client,
                     "The log has not taken the command: it has no leader, or its queue is full"
                 );
-                self.responder.refuse(&mut context!(self, now), client, &Refusal::Unavailable)
+                self.responder.refuse(&mut context!(self, now), client, refusal)
             }
             Some(Waiting::Api(ticket) | Waiting::Upload(ticket, _)) => {
                 self.outbox.reply(ticket, ApiReply::Unavailable(Cause::NoLeader))

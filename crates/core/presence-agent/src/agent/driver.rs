@@ -19,6 +19,7 @@ use crate::auth::{Authorisation, AuthorisationPriority, AuthorisationRequest, Ch
 use crate::exchange::{FromRouter, RoutedAnswer, ToRouter};
 use crate::features::quotas;
 use crate::jobs::{JobInput, RemoteService};
+use crate::requests::responses::Refusal;
 use crate::server::deferral;
 use crate::shard::Level;
 use crate::{Agent, AgentOutput, LinkId, Now, Ticket};
@@ -170,8 +171,10 @@ impl Agent {
         // Below this level the log must stay readable for builds whose rules this agent lacks. Without its Boot the agent does not serve.
         let may_propose = Level::new(self.env.level) >= Level::LOWEST;
         let urgency = deferral::urgency(&self.shard, self.outbox.pending.get(ticket));
-        if !may_propose || !shell.propose(ticket, command, urgency) {
+        if !may_propose {
             self.handle_failed(ticket, shell.now(self.applied()));
+        } else if !shell.propose(ticket, command, urgency) {
+            self.refuse_command(ticket, &Refusal::QueueFull("limits.proposals"), shell.now(self.applied()));
         }
     }
 }

@@ -36,6 +36,27 @@ pub enum AuthorisationPriority {
     Background,
 }
 
+/// A limit of the requests that wait for billing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BillingLimit {
+    /// At the adapter.
+    Queue,
+    /// At this manager, of one domain.
+    Pending,
+    /// At this manager, for a server without a queue.
+    Questions,
+}
+
+impl BillingLimit {
+    pub fn setting(self) -> &'static str {
+        match self {
+            BillingLimit::Queue => "auth.queue",
+            BillingLimit::Pending => "limits.pending",
+            BillingLimit::Questions => "limits.questions",
+        }
+    }
+}
+
 /// The operation that is authorised.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Subject {
@@ -85,6 +106,8 @@ pub struct Authorisation {
     pub stale_seconds: Option<u32>,
     /// With `Unavailable`: billing has answered, but with data about the account that may mean a block.
     pub is_unclear: bool,
+    /// With `Unavailable`: billing was not asked, because this limit is reached.
+    pub limit: Option<BillingLimit>,
     /// The longest granted lifetime, in seconds; 0 sets no limit besides the configuration.
     pub max_expires: u32,
     /// The most subscriptions of the account; 0 sets no limit.
@@ -383,7 +406,9 @@ pub(crate) fn evaluate(
         BillingDecision::Allow | BillingDecision::Verify => Ok(()),
         BillingDecision::Pending if question.subject.method == "SUBSCRIBE" => Ok(()),
         BillingDecision::Pending | BillingDecision::Deny => Err(denied()),
-        BillingDecision::Unavailable => Err(Refusal::Unavailable),
+        BillingDecision::Unavailable => {
+            Err(authorisation.limit.map_or(Refusal::Unavailable, |limit| Refusal::QueueFull(limit.setting())))
+        }
     }
 }
 

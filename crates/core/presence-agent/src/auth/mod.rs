@@ -9,8 +9,8 @@ pub(crate) mod identity;
 pub(crate) mod peers;
 
 pub use authorisation::{
-    Authorisation, AuthorisationPriority, AuthorisationRequest, BillingDecision, Digest, Invalidated,
-    LoginFailure, LoginRefused, Proof, Subject,
+    Authorisation, AuthorisationPriority, AuthorisationRequest, BillingDecision, BillingLimit, Digest,
+    Invalidated, LoginFailure, LoginRefused, Proof, Subject,
 };
 pub(crate) use cache::AuthorisationCache;
 pub use coverage::CheckedList;

@@ -83,6 +83,8 @@ pub(crate) enum Refusal {
     Unavailable,
     /// As `Unavailable`, because a limit of this manager is reached.
     Full(Bound),
+    /// As `Unavailable`, because the queue to billing or to the log is full. The text is its setting.
+    QueueFull(&'static str),
     /// This manager has too little memory or disk for new state.
     Short(Bound),
     /// The dispatcher signed its flow with a secret that this manager does not accept. NOTIFYs would not reach the
@@ -137,7 +139,7 @@ impl Refusal {
             Refusal::TooMuch { .. } => (480, Some("Too Many Requests Of This Account")),
             Refusal::NoSuchDigit => (484, Some("No Such Status Digit")),
             Refusal::Command(refusal) => refusal_status(refusal),
-            Refusal::Unavailable | Refusal::Full(_) => (503, None),
+            Refusal::Unavailable | Refusal::Full(_) | Refusal::QueueFull(_) => (503, None),
             Refusal::Short(Bound::Disk) => (503, Some("Manager Is Short Of Disk Space")),
             Refusal::Short(_) => (503, Some("Manager Is Short Of Memory")),
             Refusal::UnknownSecret => (503, Some("Dispatcher Has Another Secret")),
@@ -147,13 +149,14 @@ impl Refusal {
 
     /// Returns whether another copy of the request could be accepted a moment later.
     pub fn is_momentary(&self) -> bool {
-        matches!(self, Refusal::Unavailable | Refusal::Full(_))
+        matches!(self, Refusal::Unavailable | Refusal::Full(_) | Refusal::QueueFull(_))
     }
 
     /// Returns the setting whose limit has caused the refusal.
     fn setting(&self) -> Option<&'static str> {
         let bound = match self {
             Refusal::TooMuch { bound, .. } | Refusal::Full(bound) | Refusal::Short(bound) => bound,
+            Refusal::QueueFull(setting) => return Some(setting),
             Refusal::Command(CommandRefusal::QuotaUsedUp(_)) => {
                 return Some("the account's max_subscriptions, or limits.subscriptions_per_account");
             }
@@ -245,9 +248,11 @@ pub(crate) fn refused(request: &Message, to_tag: &str, refusal: &Refusal) -> Byt
         }
         Refusal::NoCalls(why) => response.header("Warning", warning(why)),
         Refusal::BadAddress(bad) => response.header("Warning", warning(&bad.to_string())),
-        Refusal::Unavailable | Refusal::Full(_) | Refusal::UnknownSecret | Refusal::NotServing(_) => {
-            response.header("Retry-After", RETRY_AFTER)
-        }
+        Refusal::Unavailable
+        | Refusal::Full(_)
+        | Refusal::QueueFull(_)
+        | Refusal::UnknownSecret
+        | Refusal::NotServing(_) => response.header("Retry-After", RETRY_AFTER),
         Refusal::Command(
             CommandRefusal::TooMany(..)
             | CommandRefusal::QuotaUsedUp(_)

@@ -31,6 +31,8 @@ pub const UNSUPPORTED_PAUSE: Duration = Duration::from_secs(60);
 
 /// The code of a failure with `is_unclear`.
 pub const UNCLEAR: Code = Code::DataLoss;
+/// The details of a failure with `is_queue_full`. A code would not do, because a billing server can send any.
+pub const QUEUE_FULL: &[u8] = b"auth.queue";
 
 /// Run [`Self::keep_open`] in one task, and call [`Self::authorise`] for each request.
 #[derive(Default)]
@@ -86,10 +88,11 @@ impl RequestStream {
         request: &AuthoriseRequest,
         wait: QueueWait,
     ) -> Option<Result<AuthoriseResponse, Status>> {
-        let NumberedAuthoriseResponse { response, failure, is_unclear, .. } =
+        let NumberedAuthoriseResponse { response, failure, is_unclear, is_queue_full, .. } =
             self.send(request, wait)?.await.ok()?;
         let code = if is_unclear { UNCLEAR } else { Code::Unavailable };
-        Some(response.ok_or_else(|| Status::new(code, failure)))
+        let details = if is_queue_full { QUEUE_FULL } else { &[] };
+        Some(response.ok_or_else(|| Status::with_details(code, failure, details.into())))
     }
 
     /// Returns when the adapter's `auth.stale_seconds` last changed, and its value; `None` if no response had it.

@@ -18,7 +18,7 @@ use limits::DomainShares;
 use metrics::{counter, gauge};
 use parking_lot::Mutex;
 use placement::timeouts;
-use presence_agent::auth::{Authorisation, AuthorisationPriority, AuthorisationRequest};
+use presence_agent::auth::{Authorisation, AuthorisationPriority, AuthorisationRequest, BillingLimit};
 use presence_agent::{Ticket, driver};
 use proto::v1::{AuthoriseRequest, AuthoriseResponse};
 use sip::transaction::TRANSACTION_LIFETIME;
@@ -31,7 +31,7 @@ use tracing::{info, warn};
 use super::AuthLink;
 use super::adapters::Adapter;
 use super::answer_timer::{AnswerTimer, Overdue};
-use super::request_stream::{QueueWait, UNCLEAR};
+use super::request_stream::{QUEUE_FULL, QueueWait, UNCLEAR};
 use crate::links::billing_codec;
 use crate::metrics::{QUESTIONS, QUESTIONS_FAILED, QUESTIONS_WAITING};
 use crate::routing::input::DriverInput;
@@ -41,6 +41,10 @@ struct QueuedRequest<'a> {
     queued: &'a Mutex<DomainShares>,
     domain: &'a str,
 }
+
+#[derive(Debug, thiserror::Error)]
+#[error("too many requests wait for billing (`{}`)", .0.setting())]
+struct LimitReached(BillingLimit);
 
 /// The longest wait in the queues of the adapters. A phone gives up after 32 s (RFC 3261, Timer F), and needs its 503 before that.
 const MAX_QUEUE_WAIT: Duration = timeouts::below(Duration::from_secs(20), TRANSACTION_LIFETIME);
@@ -81,9 +85,7 @@ impl AuthLink {
                         let adapters = &*link.urls;
                         warn!(%error, adapters, "No decision from the auth-adapter or billing: this manager refuses new requests with 503");
                     }
-                    let is_unclear =
-                        error.downcast_ref::<Status>().is_some_and(|status| status.code() == UNCLEAR);
-                    Authorisation { is_unclear, ..Authorisation::unavailable() }
+                    unavailable(&error)
                 }
             };
             let authorisation =
@@ -109,10 +111,8 @@ impl AuthLink {
         let domain = question.subject.account.rsplit('@').next().unwrap_or_default().to_owned();
         let has_queue = adapters.first().is_some_and(|adapter| adapter.last_sign().is_some());
         let _queued = has_queue.then(|| self.queued_place(&domain)).transpose()?;
-        let _room = (!has_queue)
-            .then(|| self.room.try_acquire())
-            .transpose()
-            .context("the limit of pending authorisation requests is reached (`limits.questions`)")?;
+        let room = (!has_queue).then(|| self.room.try_acquire()).transpose();
+        let _room = room.map_err(|_| LimitReached(BillingLimit::Questions))?;
         // Without reports the list of accounts is no evidence, so marks are neither requested nor used.
         let has_reports = self.streams.lock().open > 0;
         question.accepts_cover &= has_reports;
@@ -137,10 +137,7 @@ impl AuthLink {
 
     fn queued_place<'a>(&'a self, domain: &'a str) -> anyhow::Result<QueuedRequest<'a>> {
         let has_place = self.queued.lock().try_take(domain, self.max_queued);
-        anyhow::ensure!(
-            has_place,
-            "too many requests of one domain wait for billing (half of `limits.pending`)"
-        );
+        anyhow::ensure!(has_place, LimitReached(BillingLimit::Pending));
         Ok(QueuedRequest { queued: &self.queued, domain })
     }
 
@@ -223,5 +220,16 @@ impl AuthLink {
 impl Drop for QueuedRequest<'_> {
     fn drop(&mut self) {
         self.queued.lock().release(self.domain);
+    }
+}
+
+/// Returns the answer for a request that has failed.
+fn unavailable(error: &anyhow::Error) -> Authorisation {
+    let status = error.downcast_ref::<Status>();
+    let at_adapter = status.filter(|status| status.details() == QUEUE_FULL).map(|_| BillingLimit::Queue);
+    Authorisation {
+        is_unclear: status.is_some_and(|status| status.code() == UNCLEAR),
+        limit: error.downcast_ref().map(|LimitReached(limit)| *limit).or(at_adapter),
+        ..Authorisation::unavailable()
     }
 }

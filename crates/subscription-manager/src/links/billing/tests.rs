@@ -184,6 +184,7 @@ impl AuthStream for Failing {
                 number,
                 stale_seconds,
                 is_unclear: number == 2,
+                is_queue_full: number == 3,
                 ..Default::default()
             })
         });
@@ -192,7 +193,7 @@ impl AuthStream for Failing {
 }
 
 #[tokio::test]
-async fn a_failure_reaches_the_agent_with_the_stale_time_and_whether_it_is_unclear() {
+async fn a_failure_reaches_the_agent_with_the_stale_time_and_its_cause() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let server = tonic::transport::Server::builder().add_service(AuthStreamServer::new(Failing));
@@ -206,13 +207,14 @@ async fn a_failure_reaches_the_agent_with_the_stale_time_and_whether_it_is_uncle
     }
     let (driver, mut inputs) = mpsc::channel(1);
 
-    for expected in [(Some(60), false), (Some(120), true)] {
+    let full = Some(presence_agent::auth::BillingLimit::Queue);
+    for expected in [(Some(60), false, None), (Some(120), true, None), (Some(180), false, full)] {
         link.ask(Ticket(1), question(), String::new(), AuthorisationPriority::Background, driver.clone());
 
         let Some(DriverInput::Agent(driver::Input::Authorisation(_, answer))) = inputs.recv().await else {
             panic!("not an answer")
         };
-        assert_eq!((answer.stale_seconds, answer.is_unclear), expected);
+        assert_eq!((answer.stale_seconds, answer.is_unclear, answer.limit), expected);
     }
     stream.abort();
     server.abort();
