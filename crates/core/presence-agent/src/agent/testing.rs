@@ -34,6 +34,8 @@ pub struct Manager {
     pub requests: u32,
     /// No leader receives the commands that record subscriptions.
     pub fails_subscriptions: bool,
+    /// The log takes no command.
+    pub is_log_full: bool,
     /// This slot leaves the group, as in a split, between the proposal of the next subscription and its entry.
     pub moving_slot: Option<Slot>,
     index: u64,
@@ -57,6 +59,7 @@ impl Manager {
             questions: Vec::new(),
             urgencies: Vec::new(),
             fails_subscriptions: false,
+            is_log_full: false,
             moving_slot: None,
             index,
             requests: state.map_or(0, |state| state.requests),
@@ -153,8 +156,10 @@ impl Manager {
 
     pub fn perform_at(&mut self, now: Now) {
         loop {
+            let is_full = self.is_log_full;
             let Manager { response, sent, replied, questions, routed, .. } = self;
-            let mut lab = Lab { now, proposed: Vec::new(), response, sent, replied, questions, routed };
+            let mut lab =
+                Lab { now, is_full, proposed: Vec::new(), response, sent, replied, questions, routed };
             self.agent.drive(&mut lab);
             if lab.proposed.is_empty() {
                 return;
@@ -180,6 +185,7 @@ impl Manager {
 
 struct Lab<'a> {
     now: Now,
+    is_full: bool,
     proposed: Vec<(Ticket, Bytes, Urgency)>,
     response: &'a mut String,
     sent: &'a mut String,
@@ -194,8 +200,8 @@ impl Shell for Lab<'_> {
     }
 
     fn propose(&mut self, ticket: Ticket, command: Bytes, urgency: Urgency) -> bool {
-        self.proposed.push((ticket, command, urgency));
-        true
+        self.proposed.extend((!self.is_full).then_some((ticket, command, urgency)));
+        !self.is_full
     }
 
     fn authorise(

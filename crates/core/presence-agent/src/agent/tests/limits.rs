@@ -38,6 +38,19 @@ fn the_refusal_at_a_limit_names_the_setting() {
 }
 
 #[test]
+fn the_refusal_at_a_full_log_names_the_setting() {
+    let mut manager = Manager::start(config(true), None);
+    manager.is_log_full = true;
+
+    let status = manager.request("SUBSCRIBE sip:bob@lab.test", "", "");
+
+    assert_eq!(
+        (status, manager.header("Warning")),
+        (503, "399 vedette \"a limit is reached: limits.proposals\"")
+    );
+}
+
+#[test]
 fn a_subscribe_whose_quota_was_counted_before_a_split_is_proposed_again_and_accepted() {
     let subscribe = |moving_slot| {
         let mut manager = Manager::start(config(false), None);
