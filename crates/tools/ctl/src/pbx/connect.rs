@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use http_api::json::{
     Imported, List, Pbx, PbxLinkStatus, PbxVerdict, Person, PersonInvited, PersonRole, SetPerson, SetTenant,
+    Tenant,
 };
 use http_api::names::JSON;
 use http_api::routes;
@@ -52,7 +53,7 @@ pub struct Connect {
     #[arg(long, value_name = "PERSON")]
     admin: String,
     /// Whether the company's administrators may switch on calls, do not disturb and queues on the page Phone system. A provider passes false
-    /// [default: true for the first PBX]
+    /// [default: true for the first PBX of a cluster with one tenant]
     #[arg(long, value_name = "BOOL")]
     delegate: Option<bool>,
     /// The URL at which people reach the pages [default: that of the API]
@@ -69,7 +70,8 @@ pub async fn run(client: &Client, args: Connect, out: &mut Output<'_>) -> Result
     let entry = present.map_or(domain.as_str(), Pbx::domain);
     let settings = args.changed_settings(present, &domain).await?;
 
-    let is_new_tenant = add_tenant(client, &domain).await?;
+    let tenants = client.call(routes::TENANTS).await?.tenants;
+    let is_new_tenant = add_tenant(client, &tenants, &domain).await?;
     let checked = match settings {
         Some(settings) => checked(client, entry, settings, is_new_tenant).await.map(Some),
         None if is_new_tenant => check_users(client, &domain).await.map(|()| None),
@@ -87,9 +89,9 @@ pub async fn run(client: &Client, args: Connect, out: &mut Output<'_>) -> Result
     if let Some((settings, _)) = &checked {
         client.call(routes::SET_PBX.at([entry]).file(JSON, settings.to_string())).await?;
         step_done(out, "PBX", "accepts the log-in, and is stored")?;
-        // A cluster that has a PBX already may be a provider's, whose customers must not choose what they dial.
-        let is_first = pbxs.is_empty() && args.domains.is_none();
-        if let Some(is_delegated) = args.delegate.or(is_first.then_some(true)) {
+        // The customers of a provider must not choose what they dial.
+        let is_office = pbxs.is_empty() && args.domains.is_none() && tenants.len() <= 1;
+        if let Some(is_delegated) = args.delegate.or(is_office.then_some(true)) {
             delegate(client, entry, settings.clone(), is_delegated, out).await?;
         }
     } else {
@@ -184,8 +186,7 @@ fn entry_naming<'a>(pbxs: &'a [Pbx], domain: &str) -> Option<&'a Pbx> {
 }
 
 /// Serves the domain by a tenant with the same name, unless the domain is served. Returns whether the tenant is new.
-async fn add_tenant(client: &Client, domain: &str) -> Result<bool, Failure> {
-    let tenants = client.call(routes::TENANTS).await?.tenants;
+async fn add_tenant(client: &Client, tenants: &[Tenant], domain: &str) -> Result<bool, Failure> {
     if tenants.iter().any(|tenant| tenant.domains.iter().any(|served| served == domain)) {
         return Ok(false);
     }
