@@ -1,4 +1,4 @@
-"""The cells of the table of keys that may differ, each with its reason. docs/pbx.md lists the same differences."""
+"""The cells of the table of keys that may differ, each with its reason. docs/pbx.md links here."""
 
 import re
 from typing import NamedTuple
