@@ -65,7 +65,8 @@ def main() -> None:
         "commands.md": page("the help of the binary", commands_page(arguments.binary.resolve())),
         "import-columns.md": page("ColumnMeaning in the crate sheets", columns_page()),
     }
-    check_metrics_exist(pages["limits.md"] + read(ROOT / "docs/limits.md"), metrics)
+    fixed_limits = read(ROOT / "docs/limits.md") + read(ROOT / "crates/vedette/DESIGN.md")
+    check_metrics_exist(pages["limits.md"] + fixed_limits, metrics)
 
     outdated = [name for name, text in pages.items() if not (REFERENCE / name).exists() or read(REFERENCE / name) != text]
     if arguments.check and outdated:
@@ -181,7 +182,7 @@ def read_metrics() -> list[Metric]:
 def check_metrics_exist(text: str, metrics: list[Metric]) -> None:
     unknown = set(re.findall(r"\bvedette_\w+", text)) - {metric.name for metric in metrics}
     if unknown:
-        fail(f"limits name metrics that no metric_list! declares: {', '.join(sorted(unknown))}; correct the row or docs/limits.md")
+        fail(f"limits name metrics that no metric_list! declares: {', '.join(sorted(unknown))}; correct the row, docs/limits.md or crates/vedette/DESIGN.md")
 
 
 def metrics_page(metrics: list[Metric]) -> Iterator[str]:

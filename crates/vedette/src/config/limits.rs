@@ -1,4 +1,4 @@
-//! `[limits]`: one table for all roles. `docs/limits.md` lists the limits without a setting.
+//! `[limits]`: one table for all roles. `docs/limits.md` and the crate's `DESIGN.md` list the limits without a setting.
 
 use anyhow::bail;
 use serde::Deserialize;
@@ -99,9 +99,9 @@ mod tests {
     use super::*;
     use crate::config;
 
-    /// Returns the value and the effect of each limit that `docs/limits.md` lists by its name in the code.
+    /// Returns the value and the effect of each limit that `DESIGN.md` lists by its name in the code.
     fn fixed_limits() -> BTreeMap<&'static str, (&'static str, &'static str)> {
-        let manual = include_str!("../../../../docs/limits.md");
+        let manual = include_str!("../../DESIGN.md");
         let mut rows = BTreeMap::new();
         for line in manual.lines().filter(|line| line.starts_with("| `")) {
             let cells: Vec<_> = line.trim_matches('|').split('|').map(str::trim).collect();
@@ -169,7 +169,7 @@ mod tests {
                 continue;
             }
             let Some(&(listed, effect)) = fixed.get(&*name) else {
-                panic!("{name} = {value} is not in docs/limits.md")
+                panic!("{name} = {value} is not in crates/vedette/DESIGN.md")
             };
             assert_eq!(listed, value, "{name}");
             assert!(!effect.is_empty(), "{name}");
