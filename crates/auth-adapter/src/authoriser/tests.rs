@@ -565,7 +565,7 @@ async fn a_full_queue_gets_the_stale_answer_and_never_the_open_fallback() {
 
     let lifetimes: Vec<_> =
         answers.into_iter().map(|answer| answer.map(|answer| answer.cache_seconds)).collect();
-    assert_eq!(lifetimes, [Ok(60), Ok(60), Ok(0), Err(Unavailable)]);
+    assert_eq!(lifetimes, [Ok(60), Ok(60), Ok(0), Err(NoAnswer::QueueFull)]);
 }
 
 #[tokio::test(start_paused = true)]

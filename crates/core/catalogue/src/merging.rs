@@ -76,6 +76,12 @@ impl Editor<'_> {
             let entry = self.address(&pair.entry)?;
             let person = self.address(&pair.person)?;
             let merge = self.merge(entry.as_str(), person.as_str())?;
+            if has_number(&merge.moving) || has_left(&merge.staying) {
+                return Err(Conflict.because(
+                    format!("{person} and {entry} are not a person without a number and an active number"),
+                    "erase a leaver first; the page of a person, and `vedette ctl people merge`, merge any two entries",
+                ));
+            }
             for stored in [&merge.moving, &merge.staying] {
                 let address = &stored.address;
                 if !named.insert(address.clone()) {
@@ -176,7 +182,19 @@ mod tests {
 
         assert_eq!(refusal(&[pair(CAROL, "1")]), None);
         assert_eq!(refusal(&[pair(CAROL, "2")]), Some(Conflict));
-        assert_eq!(refusal(&[pair(CAROL, ""), pair("bob@lab.test", "")]), Some(Invalid));
+        assert_eq!(refusal(&[pair(CAROL, ""), pair(CAROL, "")]), Some(Invalid));
+    }
+
+    #[test]
+    fn a_pair_is_a_person_without_a_number_and_an_active_number() {
+        let refusal = |tenancy: &crate::Tenancy, person: &str| {
+            let pair = PersonPair { person: person.into(), entry: ANNA.into(), ..PersonPair::default() };
+            editor(tenancy).merge_pairs(&[pair]).err().map(|bad| bad.kind)
+        };
+        let leaver = Person { is_missing: true, ..company().catalogue.person(ANNA).unwrap() };
+
+        assert_eq!(refusal(&company(), "bob@lab.test"), Some(Conflict));
+        assert_eq!(refusal(&applied(&company(), Kind::SetPerson(leaver)), CAROL), Some(Conflict));
     }
 
     #[test]

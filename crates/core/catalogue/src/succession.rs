@@ -162,20 +162,21 @@ pub fn is_desk(person: &Person) -> bool {
     !is_name_of_person(&person.name) && !has_role_or_login(person) && !person.is_missing && has_number(person)
 }
 
-/// Returns whether a staff list or an identity provider has sent an active person whom no phone reaches.
+/// Returns whether a staff list or an identity provider has sent a person whom no phone reaches. A blocked person counts too, because the
+/// second entry of that person would still log in.
 pub fn is_unpaired_person(person: &Person) -> bool {
-    named_by(person) >= SourceKind::File && !has_number(person) && !has_left(person) && person.erasure == 0
+    named_by(person) >= SourceKind::File && !has_number(person) && !person.is_missing && person.erasure == 0
 }
 
-/// Returns whether an active number is known only from the phones, or from a list that has no mail address for it. The user of that
-/// number may have a second entry from another source.
-pub fn is_unpaired_entry(person: &Person) -> bool {
-    let is_identified = match named_by(person) {
+/// Returns whether the user of an active number may have a second entry from a source of this kind: the provider has not sent the number,
+/// or no staff list has given it a mail address.
+pub(crate) fn is_number_unknown_to(source: SourceKind, person: &Person) -> bool {
+    let is_known = match named_by(person) {
         SourceKind::Provider => true,
-        SourceKind::File => !person.email.is_empty(),
+        SourceKind::File => source != SourceKind::Provider && !person.email.is_empty(),
         SourceKind::Unknown | SourceKind::Pbx | SourceKind::Accounts => false,
     };
-    !is_identified && has_number(person) && !has_left(person) && person.erasure == 0
+    !is_known && has_number(person) && !has_left(person) && person.erasure == 0
 }
 
 pub fn has_role_or_login(person: &Person) -> bool {

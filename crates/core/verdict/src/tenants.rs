@@ -32,7 +32,7 @@ pub struct TenantFinding {
     pub remedy: String,
 }
 
-/// In the order in which findings are shown. docs/customers.md describes each kind.
+/// In the order in which findings are shown. docs/customers.md lists the kinds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TenantFindingKind {
     Suspended,

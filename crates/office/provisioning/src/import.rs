@@ -18,7 +18,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catalogue::succession::{is_extension, is_unpaired_entry, is_unpaired_person};
+use catalogue::succession::{is_extension, is_unpaired_person};
 use catalogue::{BadChange, Catalogue, Editor, PersonChange, Tenancy, differences, domain_of};
 use placement::PresentityKey;
 use proto::v1::{AbsentPerson, ImportRow, Person, PlannedRow, Renumber, RowDecision};
@@ -347,7 +347,7 @@ fn may_add_doubles(tenancy: &Tenancy, plan: &ImportPlan) -> bool {
         let domain = domain_of(&person.address);
         let (people, entries) =
             *counts.entry(domain).or_insert_with(|| tenancy.catalogue.unpaired_in(&[domain.to_owned()]));
-        entries > 0 && is_unpaired_person(person) || people > 0 && is_unpaired_entry(person)
+        entries > 0 && is_unpaired_person(person) || people > 0 && tenancy.catalogue.is_unpaired_entry(person)
     })
 }
 

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catalogue::succession::{is_name_of_person, is_unpaired_entry, is_unpaired_person, name_words};
+use catalogue::succession::{is_name_of_person, is_unpaired_person, name_words};
 use catalogue::{PeopleQuery, Tenancy, domain_of, person_card};
 use proto::v1::{PersonCard, UnpairedPeople, UnpairedPerson};
 
@@ -23,7 +23,7 @@ pub fn unpaired_people(tenancy: &Tenancy, domains: &[String]) -> UnpairedPeople 
         let person = found.person();
         if is_unpaired_person(&person) {
             people.push(person_card(&person));
-        } else if is_unpaired_entry(&person) {
+        } else if tenancy.catalogue.is_unpaired_entry(&person) {
             entries.push(person_card(&person));
         }
         if !person.email.is_empty() {
@@ -83,7 +83,16 @@ fn suggestions(people: &[PersonCard], entries: &[PersonCard]) -> Vec<Option<usiz
         }
         fitting.push(places.first().copied().filter(|_| places.len() == 1));
     }
-    fitting.into_iter().map(|place| place.filter(|place| people_of_entry[*place] == 1)).collect()
+    let is_suggested = |person, place: usize| {
+        people_of_entry[place] == 1 && is_ordinary(person) && is_ordinary(&entries[place])
+    };
+    let fitting = people.iter().zip(fitting);
+    fitting.map(|(person, place)| place.filter(|place| is_suggested(person, *place))).collect()
+}
+
+/// Suggestions are accepted many at a time, and a wrong one would pass a role or a block to a colleague.
+fn is_ordinary(card: &PersonCard) -> bool {
+    card.role.is_empty() && !card.has_left
 }
 
 fn words_of(card: &PersonCard) -> Vec<String> {
@@ -137,6 +146,17 @@ mod tests {
     fn nothing_is_suggested_between_namesakes() {
         assert_eq!(suggestions(&cards(&["Anna Berg", "Arno Berg"]), &cards(&["A. Berg"])), [None, None]);
         assert_eq!(suggestions(&cards(&["Anna Berg"]), &cards(&["A. Berg", "Berg"])), [None]);
+    }
+
+    #[test]
+    fn a_role_or_a_block_is_never_passed_on_by_a_suggestion() {
+        let [person, entry] = ["Anna Berg", "A. Berg"].map(|name| cards(&[name]));
+        let with_role = |cards: &[PersonCard]| [PersonCard { role: "reception".into(), ..cards[0].clone() }];
+        let leaver = PersonCard { has_left: true, ..person[0].clone() };
+
+        assert_eq!(suggestions(&with_role(&person), &entry), [None]);
+        assert_eq!(suggestions(&person, &with_role(&entry)), [None]);
+        assert_eq!(suggestions(&[leaver], &entry), [None]);
     }
 
     fn cards(names: &[&str]) -> Vec<PersonCard> {

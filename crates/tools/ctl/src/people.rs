@@ -95,6 +95,7 @@ enum Step {
         yes: bool,
     },
     /// List the people without a number beside the numbers without a person, or merge such pairs
+    #[command(alias = "pair")]
     Pairs(pairs::Args),
     /// Give a person another extension. The person keeps role, log-in, rules, forwards and places in lists, but not the history
     Renumber {

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use proto::v1::{PeopleLimit, Person};
+use proto::v1::{PeopleLimit, Person, SourceKind};
 
 use super::{Catalogue, CatalogueRefusal, SharedMap};
 use crate::domain_of;
-use crate::succession::{has_number, is_desk, is_unpaired_entry, is_unpaired_person};
+use crate::succession::{has_number, is_desk, is_number_unknown_to, is_unpaired_person, named_by};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct PeopleCounts(SharedMap<Arc<str>, DomainCounts>);
@@ -19,7 +19,10 @@ struct DomainCounts {
     desks: usize,
     hidden: usize,
     unpaired_people: usize,
-    unpaired_entries: usize,
+    /// Those of `unpaired_people` whom the identity provider has sent.
+    unpaired_of_provider: usize,
+    unknown_to_provider: usize,
+    unknown_to_lists: usize,
 }
 
 impl PeopleCounts {
@@ -40,10 +43,16 @@ impl PeopleCounts {
             &mut counts.without_number
         };
         *count = count.saturating_add_signed(step);
-        if is_unpaired_person(person) {
-            counts.unpaired_people = counts.unpaired_people.saturating_add_signed(step);
-        } else if is_unpaired_entry(person) {
-            counts.unpaired_entries = counts.unpaired_entries.saturating_add_signed(step);
+        let is_unpaired = is_unpaired_person(person);
+        for (count, applies) in [
+            (&mut counts.unpaired_people, is_unpaired),
+            (&mut counts.unpaired_of_provider, is_unpaired && named_by(person) == SourceKind::Provider),
+            (&mut counts.unknown_to_provider, is_number_unknown_to(SourceKind::Provider, person)),
+            (&mut counts.unknown_to_lists, is_number_unknown_to(SourceKind::File, person)),
+        ] {
+            if applies {
+                *count = count.saturating_add_signed(step);
+            }
         }
         if counts == DomainCounts::default() {
             self.0.remove_cow(&domain);
@@ -73,7 +82,17 @@ impl Catalogue {
     /// Returns the number of people without a number in these domains, and that of the numbers without a person.
     pub fn unpaired_in(&self, domains: &[String]) -> (usize, usize) {
         let people = self.counts.sum(domains, |counts| counts.unpaired_people);
-        (people, self.counts.sum(domains, |counts| counts.unpaired_entries))
+        let entries = self.counts.sum(domains, |counts| {
+            if counts.unpaired_of_provider > 0 { counts.unknown_to_provider } else { counts.unknown_to_lists }
+        });
+        (people, entries)
+    }
+
+    /// Returns whether an entry is a number without a person: one that is unknown to the source of the people without a number.
+    pub fn is_unpaired_entry(&self, person: &Person) -> bool {
+        let counts = self.counts.0.get(domain_of(&person.address));
+        let has_provider = counts.is_some_and(|counts| counts.unpaired_of_provider > 0);
+        is_number_unknown_to(if has_provider { SourceKind::Provider } else { SourceKind::File }, person)
     }
 
     pub(crate) fn hidden_in(&self, domains: &[String]) -> usize {

@@ -240,7 +240,8 @@ mod tests {
 
         assert!(is_valid("away", MAX_NOTE, vec![]));
         assert!(is_valid("", 0, vec![contact(1_000)]));
-        assert!(!is_valid("", 5, vec![]));
+        assert!(is_valid("", 5, vec![]));
+        assert!(!is_valid("", 0, vec![]));
         let lasts = |expires| {
             let request = v1::PublishRequest { status: "away".into(), expires, ..Default::default() };
             check_publication(&request).is_ok()

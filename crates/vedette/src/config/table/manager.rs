@@ -173,6 +173,8 @@ const PBX: &[Setting] = rows! {
     "host": Text;
     "upstream": Switch;
     "vouches": Switch;
+    "imports_people": Switch;
+    "delegated": Switch;
     "proxies": List(&Text);
     "user": Text, personal();
     "auth_user": Text, personal();
