@@ -2,7 +2,7 @@
 
 use catalogue::succession::{
     SCIM, UNNAMED, has_id, is_desk, is_extension, is_name, is_name_of_person, is_other_name, name_hash,
-    name_words, scim_id,
+    scim_id,
 };
 use proto::v1::Person;
 
@@ -51,11 +51,6 @@ impl Row {
         self.has_name() && is_name(&person.name) && !is_desk(person) && !self.has_other_name(person)
     }
 
-    /// Returns whether one name abbreviates the other, as a PBX does.
-    pub fn has_similar_name(&self, person: &Person) -> bool {
-        is_short_for(&person.name, self.fields.name()) || is_short_for(self.fields.name(), &person.name)
-    }
-
     pub fn has_same_mail(&self, person: &Person) -> bool {
         !person.email.is_empty() && self.fields.email() == person.email
     }
@@ -77,6 +72,16 @@ impl Row {
             && catalogue::names(person).all(|name| name != self.address)
     }
 
+    /// Returns whether a user of SCIM gives the number of another user as the work number, as colleagues do with a switchboard.
+    pub fn shares_work_number(&self, holder: &Person) -> bool {
+        self.has_work_number() && self.has_other_id(holder)
+    }
+
+    /// Returns whether the row is a user of SCIM who can be stored without the number.
+    pub fn has_work_number(&self) -> bool {
+        self.is_scim() && !self.other_address.is_empty()
+    }
+
     /// Returns whether the row has an id, or the first mail address of the person.
     pub fn has_new_key(&self, person: &Person) -> bool {
         !self.record.id.is_empty() || self.has_first_mail(person)
@@ -91,6 +96,11 @@ impl Row {
         !self.has_other_name(person) && !self.has_other_id(person) && !self.has_other_mail(person)
     }
 
+    /// Returns whether the row has the name of the person, and neither another id nor another mail address.
+    pub fn agrees_by_name(&self, person: &Person) -> bool {
+        self.has_same_name(person) && self.agrees_with(person)
+    }
+
     /// Returns whether an earlier answer has given this row to the person.
     pub fn is_confirmed_as(&self, person: &Person) -> bool {
         !person.confirmed_rows.is_empty() && person.confirmed_rows.contains(&self.fingerprint())
@@ -101,14 +111,10 @@ impl Row {
         let texts = [self.sent_address(), self.fields.name(), self.fields.email()];
         placement::hash(texts.join("\n").as_bytes())
     }
-}
 
-/// Returns whether each word of `short` begins a word of `name`, as in `K. Lang` and `Karl Lang`. Only an initial stands for a longer
-/// word, because Jan is not Jana.
-pub(super) fn is_short_for(short: &str, name: &str) -> bool {
-    let words = name_words(name);
-    let is_in_name = |start: &String| {
-        words.iter().any(|word| word == start || start.chars().count() == 1 && word.starts_with(start))
-    };
-    is_name(short) && name_words(short).iter().all(is_in_name)
+    /// Returns the value for `Person.confirmed_rows` which says that the row is not this holder of its number. The next holder may be
+    /// the row's person, under another spelling.
+    pub fn fingerprint_beside(&self, holder: &Person) -> u64 {
+        self.fingerprint() ^ holder.id
+    }
 }

@@ -80,6 +80,10 @@ pub(super) fn list(
                 .billing_tenant
                 .clone_from(&row.fields.billing_tenant);
         }
+        if row.shares_work_number(&holder) {
+            // The row may wait for a question about its own person, which says nothing about the holder of a switchboard.
+            continue;
+        }
         if closes_sip_login(row, &holder, marks.get(address)) {
             warnings.push(format!(
                 "line {}: another person may have the SIP password of {address}, so it does not open the pages until an administrator or the operator allows it",

@@ -84,8 +84,8 @@ impl Row {
             // The provider would never show an active user again whom a file has hidden.
             let undoes_hiding = self.kind == File && scim_id(person).is_some() && !is_blocked(person);
             let may_show = self.owns_name(person) || self.answers.is_same || undoes_hiding;
-            // SCIM also sends changes of leavers, so of a known user only the activation counts.
-            may_show && (self.record.resource_id == 0 || unblocks)
+            // SCIM also sends changes of leavers, so of a known user only the activation or an administrator's answer counts.
+            may_show && (self.record.resource_id == 0 || unblocks || self.answers.is_same)
         } else {
             (unblocks || self.restores_user(person)) && is_blocked(person)
         }

@@ -410,6 +410,9 @@ impl Recorder<'_> {
         }
         if row.is_answered() {
             confirm(person, row.fingerprint());
+            if let Some(question) = row.question.as_ref().filter(|_| row.unapplied.is_some()) {
+                confirm(person, row.fingerprint_beside(&question.person));
+            }
             // The answer does not settle the stored row of another source.
             let keeps_desk =
                 row.answers.is_same && row.outcome == Outcome::Describes && person.waiting.is_none();

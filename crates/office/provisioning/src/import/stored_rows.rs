@@ -42,12 +42,14 @@ pub(super) fn changes(
     // A question gets its place before the rows that only depend on it.
     waiting.sort_by_key(|row| row.outcome != Outcome::Waits(Wait::Answer));
     for row in waiting {
-        let stored = row.stored.as_ref().map_or_else(|| to_store(row), |stored| stored.row.clone());
+        // Of a stored row that is applied without its number, only the number goes on waiting.
+        let unchanged = row.stored.as_ref().filter(|_| row.unapplied.is_none());
+        let stored = unchanged.map_or_else(|| to_store(row), |stored| stored.row.clone());
         let is_free = |address: &&str| {
             let keeper = editor.tenancy.catalogue.person(address).filter(|keeper| keeper.address == *address);
             keeper.is_some_and(|keeper| changes.get(*address).unwrap_or(&keeper.waiting).is_none())
         };
-        let former = row.stored.as_ref().map(|stored| stored.keeper.as_str());
+        let former = unchanged.map(|stored| stored.keeper.as_str());
         let asked = row.question.as_ref().map(|question| question.person.address.as_str());
         if let Some(keeper) =
             [former, asked, Some(row.sent_address()), row.main()].into_iter().flatten().find(is_free)

@@ -10,7 +10,7 @@ mod years;
 
 use catalogue::{Configured, Tenancy, is_blocked};
 use proto::v1::catalogue_change::Kind;
-use proto::v1::{Pass, PersonFields, Role, RowChoice, RowStanding, SupplierRecord};
+use proto::v1::{Pass, PersonFields, PersonPair, Role, RowChoice, RowStanding, SupplierRecord};
 
 use super::*;
 use crate::testing::{
@@ -53,12 +53,12 @@ fn a_row_waits_if_it_contradicts_the_person() {
         ("205,Anna Kovacs,kovacs,1", ["waits"; 3]),
         ("205,Zoe,,1", ["waits"; 3]),
         ("205,Zoe,anna", ["waits"; 3]),
-        ("205,Zoe,anna,1", ["waits", "waits", "change"]),
+        ("205,Zoe,anna,1", ["waits"; 3]),
         ("101,Zoe,,1", ["waits"; 3]),
         ("101,Zoe,anna", ["waits"; 3]),
         (",Zoe,anna", ["waits"; 3]),
         ("205,Anna,anna,2", ["waits"; 3]),
-        ("101,Anna Berg,anna", ["change"; 3]),
+        ("101,Anna Berg,anna", ["waits"; 3]),
         ("101,ANNA", ["change"; 3]),
         ("101,101", ["same"; 3]),
     ] {
@@ -88,12 +88,12 @@ fn a_staff_number_changes_no_name_and_no_mail_address_of_a_person_with_a_role() 
     let with_role = administrator(&user, "101");
     let without_mail = administrator(&import(&empty(), &["101,Anna Berg,,17"]), "101");
 
-    for row in [
-        "101,Tom Falk,info,17",
-        "105,Anna Kovacs,info,17",
-        "105,,falk,17",
-        ",,falk,17",
-        ",Anna Berg,berg2,17",
+    for (row, of_user) in [
+        ("101,Tom Falk,info,17", "waits"),
+        ("105,Anna Kovacs,info,17", "waits"),
+        ("105,,falk,17", "change"),
+        (",,falk,17", "change"),
+        (",Anna Berg,berg2,17", "change"),
     ] {
         assert_eq!(actions(&preview(&with_role, &[row])), ["waits"], "{row}");
         assert_eq!(
@@ -101,11 +101,38 @@ fn a_staff_number_changes_no_name_and_no_mail_address_of_a_person_with_a_role() 
             ["waits"],
             "{row}"
         );
-        assert_eq!(actions(&preview(&user, &[row])), ["change"], "{row}");
+        assert_eq!(actions(&preview(&user, &[row])), [of_user], "{row}");
     }
     assert_eq!(actions(&preview(&without_mail, &[",,falk,17"])), ["waits"]);
     assert_eq!(actions(&preview(&without_mail, &["105,Anna Berg,berg,17"])), ["change"]);
     assert_eq!(actions(&preview(&with_role, &["105,,info,17"])), ["change"]);
+}
+
+#[test]
+fn a_reused_staff_number_counts_less_than_the_entry_that_the_newcomer_has_already() {
+    let before = import(&empty(), &["101,Anna Berg,berg,17", "105,Tom Falk"]);
+
+    let after = import(&before, &["105,Tom Falk,,17"]);
+
+    assert_eq!(person(&after, "105").supplier_id, "17");
+    assert_eq!(person(&after, "101"), person(&before, "101"));
+}
+
+#[test]
+fn a_row_that_has_yielded_to_one_holder_is_asked_about_the_next_holder() {
+    let run = |tenancy: &Tenancy, source, line, choice| {
+        let options = ImportOptions { source, ..decision("104", choice) };
+        let mut ids = tenancy.catalogue.version() * 100 + 1..;
+        importer(tenancy).plan(rows(&[line]), &options, || ids.next().unwrap())
+    };
+    let export = |tenancy: &Tenancy| run(tenancy, RowSource::Pbx, "104,E. Falk", RowChoice::None);
+    let tenancy = stored(&empty(), run(&empty(), RowSource::Supply, "104,Di Ebner,,1", RowChoice::None));
+    let yielded = stored(&tenancy, run(&tenancy, RowSource::Pbx, "104,E. Falk", RowChoice::DifferentPerson));
+
+    let succeeded = stored(&yielded, run(&yielded, RowSource::Supply, "104,Eva Falk,,2", RowChoice::None));
+
+    assert_eq!(actions(&export(&yielded)), ["same"]);
+    assert_eq!(actions(&export(&succeeded)), ["waits"]);
 }
 
 #[test]
@@ -181,6 +208,15 @@ fn a_mail_address_of_several_rows_or_of_another_tenant_identifies_no_person() {
 
     assert_eq!(actions(&preview(&tenancy, &["102,Ben,office", "101,Zoe,office"])), ["add", "waits"]);
     assert_eq!(actions(&plan(&tenancy, foreign, &ImportOptions::default())), ["add"]);
+}
+
+#[test]
+fn a_row_with_a_shared_mailbox_and_the_name_of_two_people_adds_no_third_person() {
+    let tenancy = import(&import(&empty(), &["101,Anna", "anna,Anna"]), &["102,Ben,info"]);
+    let mut list = rows(&[",Anna,info", "102,Ben,info"]);
+    list[0].other_address = "anna@lab.test".into();
+
+    assert_eq!(actions(&plan(&tenancy, list, &ImportOptions::default())), ["skipped", "same"]);
 }
 
 #[test]
@@ -461,6 +497,21 @@ fn a_longer_name_in_the_same_list_is_a_question() {
 }
 
 #[test]
+fn an_abbreviation_in_another_system_is_asked_about_once() {
+    let pbx = ImportOptions { source: RowSource::Pbx, ..ImportOptions::default() };
+    let before = administrator(&import(&empty(), &["101,Anna Berg,anna"]), "101");
+    let answered = ImportOptions { source: RowSource::Pbx, ..decision("101", RowChoice::SamePerson) };
+
+    for export in [["101,A. Berg"], ["101,Berg"], ["101,Anna,anna"]] {
+        let after = stored(&before, plan(&before, rows(&export), &answered));
+
+        assert_eq!(actions(&plan(&before, rows(&export), &pbx)), ["waits"], "{export:?}");
+        assert_eq!(everybody(&after), ["101 Anna Berg administrator"], "{export:?}");
+        assert_eq!(actions(&plan(&after, rows(&export), &pbx)), ["same"], "{export:?}");
+    }
+}
+
+#[test]
 fn a_new_id_of_an_account_without_a_name_erases_no_named_person() {
     let tenancy = supplied(&company(), &[account("101", "1")]);
 
@@ -583,6 +634,23 @@ fn opens_role(tenancy: &Tenancy, user: &str) -> bool {
         holder.role() != Role::User
             && tenancy.check_login(&holder.address, catalogue::BY_SIP_PASSWORD).is_ok()
     })
+}
+
+/// Returns the address of each person without a number for whom an entry is suggested, and the address of that entry.
+fn suggested_pairs(tenancy: &Tenancy) -> Vec<[String; 2]> {
+    let people = crate::unpaired_people(tenancy, &["lab.test".to_owned()]).people.into_iter();
+    people.filter_map(|pair| Some([pair.person?.address, pair.suggestion?.address])).collect()
+}
+
+/// Merges each person without a number with an entry, as the page of pairs does.
+fn paired(tenancy: &Tenancy, pairs: Vec<[String; 2]>) -> Tenancy {
+    let pair = |[person, entry]: [String; 2]| PersonPair { person, entry, ..PersonPair::default() };
+    let pairs: Vec<_> = pairs.into_iter().map(pair).collect();
+    let mut tenancy = applied(tenancy, Kind::Renumber(editor(tenancy).merge_pairs(&pairs).unwrap()));
+    while tenancy.catalogue.has_renumberings() {
+        tenancy = applied(&tenancy, Kind::FinishErasures(u64::MAX));
+    }
+    tenancy
 }
 
 fn everybody(tenancy: &Tenancy) -> Vec<String> {

@@ -8,7 +8,6 @@ use catalogue::succession::{UNNAMED, has_id, has_left, is_extension, is_name, na
 use proto::v1::Person;
 
 use super::Matcher;
-use crate::import::comparison::is_short_for;
 use crate::import::rows::{Match, MatchedBy, Outcome, PBX, Row, VOICEMAIL};
 use crate::import::sentences::user_of;
 use crate::import::{ImportPlan, MIN_TRUNK_DIGITS, RowSource, extensions_in, limited};
@@ -91,22 +90,16 @@ impl Matcher<'_> {
         if !has_voicemail_address(row) {
             return;
         }
-        let owner = self.owner_of_mail(row);
-        let is_known = owner.is_some();
-        let is_foreign = match owner {
-            Some(owner) => {
-                row.has_other_name(&owner) || owner.address != row.address && !row.has_same_name(&owner)
-            }
-            None => {
-                let mailbox = name_words(user_of(row.fields.email())).join(" ");
-                let has_own_name = name_words(row.fields.name()).iter().any(|word| mailbox.contains(word));
-                !has_own_name && mailbox.split(' ').any(|word| all_words.contains(word))
-            }
+        let is_foreign = match self.owner_of_mail(row) {
+            Some(owner) if owner.address == row.address => row.has_other_name(&owner),
+            Some(owner) => !row.has_same_name(&owner),
+            None => is_mailbox_of_others(row, all_words),
         };
         let has_own_mail = self
             .holder(&row.address)
             .is_some_and(|holder| row.has_same_name(&holder) && row.has_other_mail(&holder));
-        if is_foreign || has_own_mail && !is_known {
+        // Only a mail address that identifies a namesake shows that the desk has changed hands.
+        if is_foreign || has_own_mail && self.by_mail(row).is_none() {
             row.fields.email = None;
         }
     }
@@ -123,7 +116,7 @@ impl Matcher<'_> {
             .domains_of(row)
             .iter()
             .filter_map(|domain| self.holder(&format!("{}@{domain}", user_of(&row.address))));
-        let namesakes = holders.filter(|holder| row.has_same_name(holder) && row.agrees_with(holder));
+        let namesakes = holders.filter(|holder| row.agrees_by_name(holder));
         if let Some(person) = self.only_one(row, namesakes) {
             row.address = person.address;
         }
@@ -140,7 +133,7 @@ impl Matcher<'_> {
         let person = if is_public {
             self.with_direct_number(row)
         } else {
-            self.holder(&row.address).filter(|holder| row.has_same_name(holder) && row.agrees_with(holder))
+            self.holder(&row.address).filter(|holder| row.agrees_by_name(holder))
         };
         if let Some(person) = person {
             row.address = person.address;
@@ -271,15 +264,8 @@ impl Matcher<'_> {
             return None;
         }
         let mut people = extensions_in(&row.address).filter_map(|end| self.holder(end));
-        people.find(|person| {
-            // A PBX often has a short name. Another name goes on to the rule, which guards a role.
-            let fits = if row.has_same_name(person) {
-                !self.has_access(person)
-            } else {
-                is_short_for(&person.name, row.fields.name())
-            };
-            fits && !row.has_other_id(person) && !row.has_other_mail(person)
-        })
+        // A person with a role or a log-in is left to the match by name, which asks before the row adds a mail address or an id.
+        people.find(|person| row.agrees_by_name(person) && !self.has_access(person))
     }
 }
 
@@ -290,6 +276,13 @@ fn guessed(row: &Row) -> Option<&str> {
 /// Returns whether the row's mail address is the one to which a PBX sends voicemail.
 fn has_voicemail_address(row: &Row) -> bool {
     [VOICEMAIL, PBX].contains(&row.record.supplier.as_str()) && !row.fields.email().is_empty()
+}
+
+/// Returns whether the row's mail address has no word of the row's name, and is in another row too or has a word of another name.
+fn is_mailbox_of_others(row: &Row, all_words: &BTreeSet<String>) -> bool {
+    let mailbox = name_words(user_of(row.fields.email())).join(" ");
+    let has_own_name = name_words(row.fields.name()).iter().any(|word| mailbox.contains(word));
+    !has_own_name && (row.shares_mail || mailbox.split(' ').any(|word| all_words.contains(word)))
 }
 
 fn is_guessed_by_id(row: &Row) -> bool {

@@ -12,7 +12,7 @@ use proto::v1::{Person, SourceKind};
 use super::Matcher;
 use crate::import::RowSource;
 use crate::import::ownership::number_owner;
-use crate::import::rows::{Event, Fate, Match, MatchedBy, Outcome, Question, Row, Skip, Wait};
+use crate::import::rows::{Answers, Event, Fate, Match, MatchedBy, Outcome, Question, Row, Skip, Wait};
 
 /// What follows from a row whose address another entry has.
 enum Handover {
@@ -30,7 +30,7 @@ enum Relation {
     /// The holder is a desk, to which the row's person moves.
     Desk,
     Unknown,
-    /// Id and name differ, or an earlier answer has given the row to another person.
+    /// Id and name differ, or an earlier answer has told the row from this holder.
     ProbablyOthers,
     /// Each has a row or a number.
     Others,
@@ -91,20 +91,23 @@ impl Matcher<'_> {
     }
 
     fn hand_over(&mut self, place: usize, row: &mut Row, holder: Person, is_gone: bool) {
+        let is_separate = row.shares_work_number(&holder) && !is_gone;
         // One answer settles a row, so a question about its person also names the holder.
         if let Some(question) =
-            row.question.as_mut().filter(|question| question.person.address != holder.address)
+            row.question.as_mut().filter(|question| !is_separate && question.person.address != holder.address)
         {
             question.holder.clone_from(&holder.name);
         }
         if !row.takes_address() {
             return;
         }
+        // A colleague's number gets a question of its own. Otherwise each answer about the user would take the switchboard away.
+        if is_separate && row.question.take().is_some() {
+            row.answers = Answers::default();
+        }
         match self.handover(row, &holder, is_gone) {
             Handover::Takes(fate) => match self.check_fate(&holder, fate) {
                 Ok(()) => row.predecessor = Some(Box::new((holder, fate))),
-                // The other rows of a file need not wait for the end of an upgrade.
-                Err(bad) if fate == Fate::Merged => row.outcome = Outcome::Skipped(Skip::CannotMove(bad)),
                 Err(bad) => row.outcome = Outcome::Refused(bad),
             },
             Handover::IsHolder => {
@@ -152,7 +155,9 @@ impl Matcher<'_> {
                 Relation::Desk
             }
             Some(mover) if !may_be_double(row, &mover, holder) => Relation::Others,
-            Some(mover) if row.is_confirmed_as(&mover) => Relation::ProbablyOthers,
+            Some(mover) if mover.confirmed_rows.contains(&row.fingerprint_beside(holder)) => {
+                Relation::ProbablyOthers
+            }
             _ if row.has_other_id_and_name(holder) => Relation::ProbablyOthers,
             _ => Relation::Unknown,
         }
@@ -186,7 +191,7 @@ impl Matcher<'_> {
                 self.after_answer(row, holder, self.can_take(row, holder))
             }
             // Colleagues share work numbers, so the user is stored, and only the number waits.
-            Event::NumberInUse if row.is_scim() && !row.other_address.is_empty() => Handover::Yields,
+            Event::NumberInUse if row.has_work_number() => Handover::Yields,
             _ => Handover::Waits,
         }
     }
@@ -246,7 +251,8 @@ impl Matcher<'_> {
 
     fn yield_number(&self, row: &mut Row) {
         row.unapplied = Some(row.address.clone());
-        let has_only_name = !row.is_scim() && row.record.id.is_empty() && row.fields.email.is_none();
+        let lacks_own_mail = row.fields.email.is_none() || row.shares_mail;
+        let has_only_name = !row.is_scim() && row.record.id.is_empty() && lacks_own_mail;
         if row.outcome == Outcome::Moves {
             row.outcome = Outcome::Describes;
         } else if has_only_name && self.catalogue.with_name(&row.domain, row.fields.name()).next().is_some() {

@@ -1,7 +1,7 @@
 //! Decides whether a match is applied or asked about: rule 2 of `docs/same-person.md`.
 
 use catalogue::is_blocked;
-use catalogue::succession::{has_left, has_role_or_login, is_desk, is_name};
+use catalogue::succession::{has_left, has_role_or_login, is_desk};
 use proto::v1::{Person, SourceKind};
 
 use super::Matcher;
@@ -81,26 +81,27 @@ impl Matcher<'_> {
             return !is_proved || person.address == row.address;
         }
         // Namesakes have equal rows, so an earlier answer does not cover a return.
-        let was_answered = row.is_confirmed_as(person) && !self.returns(row, person, by);
-        !is_proved
-            && !was_answered
-            && (self.has_doubtful_name(row, person)
-                || changes_mail(row, person, by)
-                || self.changes_too_much(row, person, by))
+        if row.is_confirmed_as(person) && !self.returns(row, person, by) {
+            return false;
+        }
+        if by == MatchedBy::Id {
+            return !is_proved;
+        }
+        !row.agrees_with(person) || self.may_be_mailbox(row, person) || self.changes_too_much(row, person, by)
     }
 
     /// An identity provider makes its ids itself, and the contract of billing binds an id to one person, who may marry. But a clerk may give
-    /// a leaver's staff number to a newcomer, so any other id needs the name or the mail address too.
+    /// a leaver's staff number to a newcomer, together with a mailbox such as `info@`, so any other id needs the name too.
     fn is_id_credible(&self, row: &Row, person: &Person) -> bool {
         let keeps_account = row.is_account() && row.address == person.address;
         if row.kind == SourceKind::Provider || keeps_account {
             return true;
         }
         if !row.is_account() && self.is_access_at_stake(row, person) {
-            // A mailbox such as `info@` passes to the newcomer too, and a list may change the mail address first and the name later.
+            // A list may change the mail address first and the name later.
             return !has_new_name_or_mail(row, person);
         }
-        !row.has_other_name(person) || row.has_same_mail(person)
+        !row.has_other_name(person)
     }
 
     /// Returns whether a wrong match would give one person the role or the log-in of another. That also holds if the row brings the role,
@@ -109,16 +110,13 @@ impl Matcher<'_> {
         row.gives_role() || self.has_access(person)
     }
 
-    /// Returns whether the row has another name than the person. An abbreviation counts only at the person's own number: the voicemail of an
-    /// assistant "Anna" may go to her boss Anna Berg, who would get the assistant's entry, and with it a SIP password that is not her own.
-    fn has_doubtful_name(&self, row: &Row, person: &Person) -> bool {
-        if row.address == person.address {
-            return row.has_other_name(person) && !row.has_similar_name(person);
-        }
+    /// Returns whether a row would name a desk without having its number. The voicemail of an assistant's desk may go to her boss, who
+    /// would get that desk, and with it a SIP password that is not her own.
+    fn may_be_mailbox(&self, row: &Row, person: &Person) -> bool {
         // The export of a PBX may look like any other file, so the source of a desk is not enough to rule a mailbox out.
         let needs_number =
             number_owner(self.editor, person) == SourceKind::Pbx || self.is_access_at_stake(row, person);
-        row.has_other_name(person) || row.has_name() && is_desk(person) && needs_number
+        row.address != person.address && row.has_name() && is_desk(person) && needs_number
     }
 
     /// A match without an id changes nothing about a person with a role or a log-in. For any other person, the row must agree in as many
@@ -128,11 +126,7 @@ impl Matcher<'_> {
         let moves = row.moves(self.editor, person);
         let returns = self.returns(row, person, by);
         // Single sign-on and later rows would find the person by the new key.
-        let adds_key = match by {
-            MatchedBy::Name => row.has_new_key(person),
-            MatchedBy::Id => !row.has_name() && row.has_first_mail(person),
-            MatchedBy::Mail | MatchedBy::Address => false,
-        };
+        let adds_key = by == MatchedBy::Name && row.has_new_key(person);
         if self.has_access(person) && (renames || moves || returns || adds_key) {
             return true;
         }
@@ -161,16 +155,9 @@ fn has_new_name_or_mail(row: &Row, person: &Person) -> bool {
     row.has_name() || !row.fields.email().is_empty() && !row.has_same_mail(person)
 }
 
-/// Returns whether the person gets another mail address, or the mail address another name. Single sign-on relies on that pair.
-fn changes_mail(row: &Row, person: &Person, by: MatchedBy) -> bool {
-    let renames_desk = by == MatchedBy::Address && row.has_other_name(person) && row.owns_name(person);
-    row.has_other_mail(person) || renames_desk && !person.email.is_empty()
-}
-
-/// Naming a desk is no renaming, nor is completing the name for a known mail address.
+/// Naming a desk is no renaming, nor is the first name for a known mail address.
 fn renames(row: &Row, person: &Person) -> bool {
-    let completes = row.has_same_mail(person) && (row.has_similar_name(person) || !is_name(&person.name));
-    row.has_name() && !row.has_same_name(person) && !is_desk(person) && !completes
+    row.has_name() && !row.has_same_name(person) && !is_desk(person) && !row.has_same_mail(person)
 }
 
 fn count(facts: &[bool]) -> usize {

@@ -10,7 +10,6 @@ use proto::v1::{Person, SourceKind};
 
 use super::{Matcher, find_shared};
 use crate::import::RowSource;
-use crate::import::ownership::{name_owner, name_rank};
 use crate::import::rows::{Match, MatchedBy, Outcome, Row};
 
 /// The people with one id, mail address or name who are compared with a row.
@@ -20,7 +19,7 @@ impl Matcher<'_> {
     /// Tries the strongest evidence for all rows first, so that the order of the lines does not matter.
     pub(super) fn find_people(&mut self, rows: &mut [Row]) {
         self.claim_plain_rows(rows, &[MatchedBy::Id]);
-        self.try_all(rows, MatchedBy::Id, Self::by_id);
+        self.try_all(rows, MatchedBy::Id, Self::by_id_unless_reused);
         self.claim_plain_rows(rows, &[MatchedBy::Mail, MatchedBy::Address]);
         self.try_all(rows, MatchedBy::Mail, Self::by_mail_and_name);
         self.try_all(rows, MatchedBy::Address, Self::by_number_and_name);
@@ -28,6 +27,7 @@ impl Matcher<'_> {
         self.find_aliases(rows);
         self.find_namesakes(rows);
         self.try_all(rows, MatchedBy::Name, Self::by_name_alone);
+        self.try_all(rows, MatchedBy::Id, Self::by_id);
         // A user may type the mail address of a colleague, so that address alone counts less than a name.
         self.try_all(rows, MatchedBy::Mail, Self::by_mail);
         self.try_all(rows, MatchedBy::Address, Self::by_number_alone);
@@ -89,8 +89,11 @@ impl Matcher<'_> {
         // In its list a stored row may have shared its mail address with the row of another person.
         let is_expected = match row.stored_question().filter(|_| row.denied.is_empty()) {
             None => true,
-            // Another source may have confirmed the row since.
-            Some(question) if question.person == 0 => !row.has_other_name(person),
+            // Another source may have confirmed the row since. A shared mailbox would lead to a namesake, who had another row.
+            Some(question) if question.person == 0 => {
+                !row.has_other_name(person)
+                    && (person.address == row.address || self.editor.tenancy.owns_mail(person))
+            }
             Some(question) => question.person == person.id,
         };
         (person.address == row.address || !stays)
@@ -199,6 +202,11 @@ impl Matcher<'_> {
         }
     }
 
+    /// A staff number with another name may be that of a leaver, while another source has added the newcomer already.
+    fn by_id_unless_reused(&self, row: &Row) -> Option<Person> {
+        self.by_id(row).filter(|person| row.kind != SourceKind::File || !row.has_other_name(person))
+    }
+
     /// Also if another row has the same mail address.
     fn by_mail_and_name(&self, row: &Row) -> Option<Person> {
         self.owner_of_mail(row).filter(|person| row.has_same_name(person))
@@ -216,13 +224,9 @@ impl Matcher<'_> {
         self.holder(&row.namesake.as_ref().filter(|_| row.name_counts)?.address)
     }
 
-    /// Returns the holder of the row's number, if one of the two names is missing, or another system abbreviates the name.
+    /// Returns the holder of the row's number, unless the names differ. The handover of the number then asks about the holder.
     fn by_number_alone(&self, row: &Row) -> Option<Person> {
-        let holder = self.by_number(row)?;
-        // Within one list, `Anna Kovacs` after `Anna` may be a successor.
-        let is_other_system = !row.is_extension || name_rank(row.kind) != name_owner(&holder);
-        let is_abbreviated = is_other_system && row.has_similar_name(&holder);
-        (!row.has_other_name(&holder) || is_abbreviated || row.is_confirmed_as(&holder)).then_some(holder)
+        self.by_number(row).filter(|holder| !row.has_other_name(holder) || row.is_confirmed_as(holder))
     }
 
     /// A stored row without a number has the address of its keeper, only so that an answer can name the row.

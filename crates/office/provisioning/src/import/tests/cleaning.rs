@@ -86,12 +86,15 @@ fn the_voicemail_address_of_a_softphone_moves_no_person() {
 }
 
 #[test]
-fn a_direct_number_finds_a_person_with_a_short_name() {
-    let tenancy = import(&empty(), &["105,Eva", "110,K. Lang", "111,Ida"]);
-    let mut book = rows(&["+431234105,Eva Fuchs", "+431234110,Karl Lang", "+431999111,Max Roth"]);
-    book.iter_mut().for_each(|row| row.is_extension = false);
+fn a_direct_number_and_a_short_name_are_only_a_suggested_pair() {
+    let before = import(&empty(), &["105,Eva Fuchs", "110,K. Lang", "111,Ida"]);
+    let book = address_book(&["+431234105,Eva Fuchs", "+431234110,Karl Lang", "+431999111,Max Roth"]);
 
-    assert_eq!(actions(&plan(&tenancy, book, &ImportOptions::default())), ["change", "change", "add"]);
+    let plan = plan(&before, book, &ImportOptions::default());
+
+    assert_eq!(actions(&plan), ["same", "add", "add"]);
+    assert!(plan.warnings.concat().contains("listed twice"));
+    assert_eq!(suggested_pairs(&stored(&before, plan)), [["+431234110@lab.test", "110@lab.test"]]);
 }
 
 #[test]
@@ -117,6 +120,17 @@ fn a_voicemail_address_with_the_name_of_a_colleague_is_left_out() {
 
     assert_eq!(["103", "106"].map(|user| person(&tenancy, user).email), ["", "eva@mail.test"]);
     assert_eq!(actions(&plan(&tenancy, rows(&["106,Eva Roth,office"]), &pbx)), ["same"]);
+}
+
+#[test]
+fn one_voicemail_address_at_all_extensions_is_left_out_and_contradicts_no_person() {
+    let pbx = ImportOptions { source: RowSource::Pbx, ..ImportOptions::default() };
+    let export = rows(&["101,Anna,info", "102,Ben,info"]);
+
+    let tenancy = stored(&empty(), plan(&empty(), export, &pbx));
+
+    assert_eq!(["101", "102"].map(|user| person(&tenancy, user).email), ["", ""]);
+    assert_eq!(actions(&preview(&tenancy, &["101,Anna,anna"])), ["change"]);
 }
 
 #[test]

@@ -145,6 +145,32 @@ fn the_switchboard_as_a_work_number_leaves_the_login_of_its_holder_open() {
 }
 
 #[test]
+fn a_question_about_a_colleague_who_names_the_switchboard_changes_nothing_for_its_holder() {
+    let tenancy =
+        send_user(&administrator(&send_user(&empty(), "100,Rita", 0, None), "100"), "105,Wim", 0, None);
+    let wim = person(&tenancy, "105").id;
+    let left = send_user(&tenancy, "105,Wim", wim, Some(true));
+    let user = crate::ScimUser {
+        user_name: "wim".into(),
+        name: Some("Wim Horn".into()),
+        number: Some(crate::ScimNumber::Work("100".into())),
+        is_active: Some(true),
+        ..Default::default()
+    };
+    let returns = user.change(&crate::ScimUser::default(), wim, "105@lab.test");
+    let scim = ImportOptions { source: RowSource::Scim, ..ImportOptions::default() };
+    let waiting = stored(&left, plan(&left, vec![returns], &scim));
+
+    for choice in [RowChoice::SamePerson, RowChoice::DifferentPerson] {
+        let answer = ImportOptions { source: RowSource::Waiting, ..decision("100", choice) };
+        let after = stored(&waiting, plan(&waiting, Vec::new(), &answer));
+
+        assert_eq!(after.catalogue.with_scim_person(wim).unwrap().name, "Wim Horn");
+        assert!(person(&after, "100").name == "Rita" && opens_role(&after, "100"), "{choice:?}");
+    }
+}
+
+#[test]
 fn scim_gives_a_blocked_leaver_no_other_name_and_id() {
     let options = ImportOptions { source: RowSource::Scim, ..ImportOptions::default() };
 
