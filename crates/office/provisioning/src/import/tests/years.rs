@@ -2,15 +2,17 @@
 //!
 //! Role, log-in, password, rules and history all belong to the id of an entry. So nothing is inherited as long as no entry ever describes
 //! a second employee. `YEARS=10000` runs more years, and `YEAR=N,M` only these. A failure prints the events of its year.
+//!
+//! Every second year of a combination of sources is ordinary. The other years have more rare events, and [`Habits`].
 
 mod company;
 mod sources;
 
-use catalogue::succession::{has_left, has_role_or_login, scim_id};
+use catalogue::succession::{has_left, has_role_or_login, is_unpaired_entry, scim_id};
 use proptest::test_runner::{RngAlgorithm, TestRng};
 
-use self::company::{Company, Employee, Event};
-use self::sources::Source;
+use self::company::{Company, Employee, Event, Habits};
+use self::sources::{Source, address_of};
 use super::*;
 use crate::ScimUser;
 
@@ -18,6 +20,8 @@ use crate::ScimUser;
 const MAX_QUESTIONS: usize = 3;
 /// Each has a rare coincidence that the first years lack.
 const KEPT_YEARS: [usize; 9] = [690, 702, 1153, 2175, 2782, 3379, 6284, 9238, 9560];
+/// The same, with their habits.
+const KEPT_YEARS_WITH_HABITS: [usize; 2] = [186, 980];
 
 struct Year {
     company: Company,
@@ -49,10 +53,17 @@ fn no_year_passes_an_entry_on_and_none_erases_or_doubles_a_person() {
     let years = numbers("YEARS").map_or(combinations.len() * test_inputs::cases(2, 20), |counts| counts[0]);
     let mut confused = 0;
     let mut failed = Vec::new();
-    for seed in numbers("YEAR").unwrap_or_else(|| (0..years).chain(KEPT_YEARS).collect()) {
+    for seed in numbers("YEAR")
+        .unwrap_or_else(|| (0..years).chain(KEPT_YEARS).chain(KEPT_YEARS_WITH_HABITS).collect())
+    {
         let result = std::panic::catch_unwind(|| {
-            let mut year = Year::new(seed, combinations[seed % combinations.len()].clone());
-            year.run((seed / combinations.len()).is_multiple_of(2));
+            let round = seed / combinations.len();
+            let is_ordinary = round.is_multiple_of(2);
+            // Habits would change the events of a kept year.
+            let is_plain = is_ordinary || KEPT_YEARS.contains(&seed);
+            let habits = if is_plain { Habits::default() } else { Habits::numbered(round / 2) };
+            let mut year = Year::new(seed, combinations[seed % combinations.len()].clone(), habits);
+            year.run(is_ordinary);
             year.is_confused
         });
         match result {
@@ -66,72 +77,12 @@ fn no_year_passes_an_entry_on_and_none_erases_or_doubles_a_person() {
     assert!(confused * 20 <= years);
 }
 
-/// The PBX spells the names in its own ways and has one mailbox, and Entra has no extensions but that of the switchboard.
-#[test]
-fn the_suggested_pairs_undo_the_doubles_of_two_sources_that_share_no_key() {
-    let pbx = ImportOptions { source: RowSource::Pbx, ..ImportOptions::default() };
-    let domains = ["lab.test".to_owned()];
-    for seed in 0..test_inputs::cases(4, 200) {
-        let mut company =
-            Company::new(TestRng::from_seed(RngAlgorithm::ChaCha, &(seed as u64).to_le_bytes().repeat(4)));
-        let seated = company.employees.len();
-        company.apply(Event::JoinsWithoutNumber);
-        let employees = company.employees.clone();
-        let switchboard = employees[0].number.unwrap().to_string();
-        let mut export = Source::Pbx.list(&employees);
-        for (row, Employee { given_name, family_name, .. }) in export.iter_mut().zip(&employees).skip(1) {
-            let fields = row.fields.as_mut().unwrap();
-            fields.name = company.pick(&[
-                format!("{}. {family_name}", &given_name[..1]),
-                family_name.clone(),
-                format!("{family_name}, {given_name} (Sales)"),
-            ]);
-            fields.email = Some("info@mail.test".into());
-        }
-        let mut tenancy = stored(&empty(), plan(&empty(), export.clone(), &pbx));
-        for (place, employee) in employees.iter().enumerate() {
-            let number = (place == 0 || employee.number.is_none())
-                .then(|| crate::ScimNumber::Work(switchboard.clone()));
-            let user = ScimUser { number, ..Source::Entra.user(employee) };
-            tenancy =
-                stored(&tenancy, plan(&tenancy, vec![user.creation("lab.test")], &Source::Entra.options()));
-            if place == 0 {
-                tenancy = administrator(&tenancy, &switchboard);
-            }
-        }
-        assert_eq!(tenancy.catalogue.unpaired_in(&domains), (seated, seated - 1), "seed {seed}");
-
-        let unpaired = crate::unpaired_people(&tenancy, &domains);
-        let mut pairs = Vec::new();
-        for proto::v1::UnpairedPerson { person, suggestion } in unpaired.people {
-            let (Some(person), Some(entry)) = (person, suggestion) else { continue };
-            assert_eq!(person.department, entry.department, "seed {seed}");
-            pairs.push(proto::v1::PersonPair {
-                person: person.address,
-                person_id: person.id,
-                entry: entry.address,
-                entry_id: entry.id,
-            });
-        }
-        tenancy = applied(&tenancy, Kind::Renumber(editor(&tenancy).merge_pairs(&pairs).unwrap()));
-        while tenancy.catalogue.has_renumberings() {
-            tenancy = applied(&tenancy, Kind::FinishErasures(u64::MAX));
-        }
-
-        assert_eq!(unpaired.sharing_mail.len(), seated - 1, "seed {seed}");
-        assert_eq!(tenancy.catalogue.len(), employees.len(), "seed {seed}");
-        assert_eq!(tenancy.catalogue.unpaired_in(&domains), (1, 0), "seed {seed}");
-        assert_eq!(actions(&plan(&tenancy, export, &pbx)), vec!["same"; seated], "seed {seed}");
-        assert!(opens_role(&tenancy, &switchboard), "seed {seed}");
-    }
-}
-
 impl Year {
-    fn new(seed: usize, sources: Vec<Source>) -> Year {
+    fn new(seed: usize, sources: Vec<Source>, habits: Habits) -> Year {
         let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &(seed as u64).to_le_bytes().repeat(4));
         Year {
-            company: Company::new(rng),
-            trace: vec![format!("YEAR={seed}: {sources:?}")],
+            company: Company::new(rng, habits),
+            trace: vec![format!("YEAR={seed}: {sources:?} {habits:?}")],
             sources,
             tenancy: empty(),
             now: DAY,
@@ -158,6 +109,9 @@ impl Year {
             {
                 let event = self.company.pick(events).unwrap();
                 self.happen(month, event);
+            }
+            if self.company.habits.reuses_staff_numbers && month % 4 == 0 {
+                self.happen(month, Event::ReusesStaffNumber);
             }
             self.now += 30 * DAY;
             self.follow(&before);
@@ -203,7 +157,7 @@ impl Year {
 
     /// The export of the PBX has the assistant, whose voicemail goes to the boss. The other source has only the boss at first.
     fn report_assistant_and_boss(&mut self) {
-        let mut export = Source::Pbx.list(&self.company.employees);
+        let mut export = Source::Pbx.list(&self.company, false);
         let [.., boss, _] = &self.company.employees[..] else { unreachable!() };
         export.last_mut().unwrap().fields.as_mut().unwrap().email = Some(boss.mail());
         self.import(export, ImportOptions { supplier: "voicemail".into(), ..ImportOptions::default() });
@@ -224,9 +178,71 @@ impl Year {
         for source in self.sources.repeat(self.sources.len()) {
             self.report(source, before);
         }
-        if !self.is_confused {
-            self.check_directory();
+        if self.pair_doubles() {
+            for source in self.sources.clone() {
+                self.report(source, before);
+            }
+            assert!(
+                self.is_confused || self.doubles().is_empty(),
+                "paired doubles return: {:?}",
+                self.doubles()
+            );
         }
+        if !self.is_confused {
+            let people: Vec<_> = self.tenancy.catalogue.people().collect();
+            self.check_directory(&people);
+            check_logins(&people);
+            self.check_mail_addresses(&people);
+        }
+    }
+
+    /// Merges the employees who have two active entries. All questions are answered by now, so each double must be in the list of pairs.
+    /// Returns whether there were any.
+    fn pair_doubles(&mut self) -> bool {
+        let doubles = self.doubles();
+        if self.is_confused || doubles.is_empty() {
+            return false;
+        }
+        let domains = ["lab.test".to_owned()];
+        let unpaired = crate::unpaired_people(&self.tenancy, &domains);
+        let counts = (unpaired.people_count as usize, unpaired.entries_count as usize);
+        assert_eq!(self.tenancy.catalogue.unpaired_in(&domains), counts, "the status has other counts");
+        let mut pairs = Vec::new();
+        for (key, addresses) in doubles {
+            let employee = self.employee(&key);
+            let listed = unpaired.people.iter().find_map(|listed| {
+                Some((listed.person.as_ref().filter(|person| person.department == key)?, &listed.suggestion))
+            });
+            let (person, suggestion) =
+                listed.unwrap_or_else(|| panic!("{key} is silently doubled at {addresses:?}"));
+            match unpaired.entries.iter().find(|entry| entry.department == key) {
+                Some(entry) if !employee.has_namesake && !employee.is_unrecognisable => {
+                    assert_eq!(suggestion.as_ref(), Some(entry), "the suggestion for {key}");
+                }
+                Some(_) => {}
+                // An entry with a mail address is not offered, so only the person without a number is counted.
+                None => {
+                    let has_other_mail = employee.uses_shared_mailbox || employee.typed_mail.is_some();
+                    let is_excused = employee.has_namesake || employee.is_unrecognisable || has_other_mail;
+                    assert!(is_excused, "{key} has no entry to pair");
+                }
+            }
+            let entry = addresses.into_iter().find(|address| *address != person.address).unwrap();
+            self.trace.push(format!("    pair {key}: {} {entry}", person.address));
+            pairs.push([person.address.clone(), entry]);
+        }
+        self.tenancy = paired(&self.tenancy, pairs);
+        true
+    }
+
+    /// Returns the addresses of the employees who have several active entries, by key.
+    fn doubles(&self) -> BTreeMap<String, Vec<String>> {
+        let mut addresses = BTreeMap::<_, Vec<_>>::new();
+        for person in self.tenancy.catalogue.people().filter(|person| !has_left(person)) {
+            addresses.entry(person.department).or_default().push(person.address);
+        }
+        addresses.retain(|key, addresses| !key.is_empty() && addresses.len() > 1);
+        addresses
     }
 
     fn report(&mut self, source: Source, before: &[Employee]) {
@@ -241,16 +257,31 @@ impl Year {
                 let was_gone = before.iter().any(|earlier| earlier.key == employee.key && !earlier.is_active);
                 self.provision(source, employee, was_gone);
             }
-            self.answer();
+            while self.answer() {}
         } else {
-            let list = source.list(&self.company.employees);
-            self.import(list.clone(), source.options());
+            let list = source.list(&self.company, self.hides_numbers());
+            let options = ImportOptions { kept: self.kept_from(source), ..source.options() };
+            self.import(list.clone(), options.clone());
             while self.answer() {
-                self.import(list.clone(), source.options());
+                self.import(list.clone(), options.clone());
             }
-            let again = self.import(list, source.options());
+            let again = self.import(list, options);
             assert!(!again || self.is_confused, "a repeated run changes or asks something");
         }
+    }
+
+    /// Returns the entries that the administrator exempts from hiding: a file without their numbers has no row for them until they are
+    /// paired, and its preview lists them as missing.
+    fn kept_from(&self, source: Source) -> BTreeSet<String> {
+        if !self.hides_numbers() || source.has_phones() {
+            return BTreeSet::new();
+        }
+        let entries = self.tenancy.catalogue.people().filter(is_unpaired_entry);
+        let is_employed = |entry: &Person| {
+            let employee = self.employee(&entry.department);
+            employee.is_active && employee.may_lack_number()
+        };
+        entries.filter(is_employed).map(|entry| entry.address).collect()
     }
 
     fn register_phones(&mut self) {
@@ -266,12 +297,11 @@ impl Year {
 
     /// Sends what a provider sends: it finds a user by its own link, else by the user name, and else creates the user.
     fn provision(&mut self, source: Source, employee: &Employee, was_gone: bool) {
-        let wanted = source.user(employee);
-        self.users.retain(|id, _| self.tenancy.catalogue.with_scim_person(*id).is_some());
-        let known = self
-            .users
-            .iter()
-            .find(|(_, user)| user.department == wanted.department || user.user_name == wanted.user_name);
+        let wanted = source.user(&self.company, employee, self.hides_numbers());
+        let known = self.users.iter().find(|(id, user)| {
+            (user.department == wanted.department || user.user_name == wanted.user_name)
+                && self.tenancy.catalogue.with_scim_person(**id).is_some()
+        });
         let Some((&id, before)) = known else {
             if employee.is_active {
                 self.send(source, 0, &wanted);
@@ -312,13 +342,19 @@ impl Year {
             Some(person) => user.change(&self.users[&id], id, &person.address),
             None => user.creation("lab.test"),
         };
+        let receptionist = self.receptionist();
         let plan = self.plan(vec![row], source.options());
         let is_refused = plan.rows.last().unwrap().waits;
         self.store(plan);
-        // The answer applies the request, so the provider's next attempt would change nothing.
-        if is_refused {
-            self.answer();
+        if user.department.as_ref() != Some(&self.company.employees[0].key) {
+            assert_eq!(
+                self.receptionist(),
+                receptionist,
+                "a colleague changes the holder of the switchboard"
+            );
         }
+        // The answer applies the request, so the provider's next attempt would change nothing.
+        while is_refused && self.answer() {}
         if let Some(person) = self.tenancy.catalogue.with_user_name(&user.user_name).next() {
             assert!(id == 0 || scim_id(&person) == Some(id), "the provider's id reaches another person");
             self.users.insert(scim_id(&person).unwrap(), user.clone());
@@ -329,19 +365,37 @@ impl Year {
     fn answer(&mut self) -> bool {
         let options = ImportOptions { source: RowSource::Waiting, ..ImportOptions::default() };
         let mut decisions = Vec::new();
+        let receptionist = self.receptionist();
+        let mut is_about_receptionist = false;
         for row in self.plan(Vec::new(), options.clone()).rows {
             let Some(question) = row.question else { continue };
             let is_same = question.may_be_same
                 && self.owners.get(&row.person).is_none_or(|owner| *owner == row.department);
-            let choice = if is_same { RowChoice::SamePerson } else { RowChoice::DifferentPerson };
+            let is_receptionist = row.department == self.company.employees[0].key;
+            is_about_receptionist |= is_receptionist;
+            let names_switchboard = !is_receptionist
+                && receptionist
+                    .as_ref()
+                    .is_some_and(|(holder, _)| holder.id == row.person && holder.address == row.address);
+            let choice = if names_switchboard {
+                RowChoice::PassOver
+            } else if is_same {
+                RowChoice::SamePerson
+            } else {
+                RowChoice::DifferentPerson
+            };
             self.trace.push(format!("    answer {choice:?}: {}", question.text));
             decisions.push(RowDecision { line: 0, address: row.address, choice: choice.into() });
         }
         self.questions += decisions.len();
         assert!(self.questions < 100, "an answer is not kept");
-        !decisions.is_empty()
+        let has_effect = !decisions.is_empty()
             && !self.is_confused
-            && self.import(Vec::new(), ImportOptions { decisions, ..options })
+            && self.import(Vec::new(), ImportOptions { decisions, ..options });
+        if !is_about_receptionist {
+            assert_eq!(self.receptionist(), receptionist, "an answer changes the holder of the switchboard");
+        }
+        has_effect
     }
 
     /// Returns whether the import has changed or asked anything.
@@ -377,6 +431,13 @@ impl Year {
         }
         assert_eq!(plan.refused, 0);
         self.is_confused = plan.rows.iter().any(|row| row.detail.contains("the name is not unique"));
+        // Only the leaver has the short name yet, so the row of a namesake is skipped, with a warning.
+        self.is_confused |= self.company.habits.shortens_names
+            && plan.rows.iter().filter(|row| row.detail.contains("this person has left")).any(|row| {
+                let holder = self.tenancy.catalogue.present(&row.address).filter(|holder| !has_left(holder));
+                holder.is_some_and(|holder| holder.department == row.department)
+                    && self.employee(&row.department).has_namesake
+            });
         for (erased, _) in &plan.erasures {
             let employee = self.employee(&erased.department);
             let is_double = employee.is_unrecognisable || employee.has_namesake;
@@ -410,22 +471,21 @@ impl Year {
         self.tenancy = stored(&self.tenancy, plan);
     }
 
-    /// Gives every third person a role, and every third a password.
+    /// Gives every third person a role, and every third the employee's key as a password.
     fn give_access(&mut self) {
         let named: Vec<_> =
             self.tenancy.catalogue.people().filter(|person| !person.name.is_empty()).collect();
         for (place, mut person) in named.into_iter().enumerate() {
             match place % 3 {
                 0 => person.set_role(Role::Administrator),
-                1 => person.password_hash = "secret".into(),
+                1 => person.password_hash.clone_from(&person.department),
                 _ => continue,
             }
             self.tenancy = applied(&self.tenancy, Kind::SetPerson(person));
         }
     }
 
-    fn check_directory(&self) {
-        let people: Vec<_> = self.tenancy.catalogue.people().collect();
+    fn check_directory(&self, people: &[Person]) {
         for employee in self.company.employees.iter().filter(|_| self.sources != [Source::Vouching]) {
             let key = &employee.key;
             let entries: Vec<_> = people.iter().filter(|person| person.department == *key).collect();
@@ -434,6 +494,10 @@ impl Year {
                 .filter(|person| !has_left(person))
                 .map(|person| person.address.as_str())
                 .collect();
+            let is_listed = employee.number.is_some() || self.sources.iter().any(|source| source.is_scim());
+            // A list without ids hides a namesake whose row it cannot find.
+            let is_distinct = !employee.has_namesake || self.has_ids();
+            assert!(!(employee.is_active && is_listed && is_distinct && present.is_empty()), "{key} is lost");
             // Where a source cannot recognise a person, safety wins: the person gets a new entry.
             let is_known = self.has_ids() && self.sources.len() == 1 && self.sources != [Source::Entra];
             if entries.len() > 1 {
@@ -449,12 +513,42 @@ impl Year {
         }
     }
 
+    /// A mail address identifies at most one active person. A user of SCIM logs in with the mail address, and so is that person.
+    fn check_mail_addresses(&self, people: &[Person]) {
+        let mut identified = BTreeSet::new();
+        for person in people.iter().filter(|person| !has_left(person)) {
+            match self.tenancy.reportable(&person.address, person.email.clone()) {
+                Some(mail) => assert!(identified.insert(mail), "{} identifies two people", person.email),
+                None => assert!(scim_id(person).is_none(), "{} does not identify its user", person.email),
+            }
+        }
+    }
+
+    /// Returns the holder of the switchboard without a stored question, and whether the SIP password opens the pages.
+    fn receptionist(&self) -> Option<(Person, bool)> {
+        let holder = self.tenancy.catalogue.person(&address_of(self.company.switchboard()?))?;
+        let logs_in = self.tenancy.check_login(&holder.address, catalogue::BY_SIP_PASSWORD).is_ok();
+        Some((Person { waiting: None, revision: 0, ..holder }, logs_in))
+    }
+
+    /// Returns whether the directories leave some numbers to a source of phones.
+    fn hides_numbers(&self) -> bool {
+        self.company.habits.shortens_names && self.sources.iter().any(|source| source.has_phones())
+    }
+
     fn has_ids(&self) -> bool {
         self.sources.iter().all(|source| source.has_ids() || *source == Source::Vouching)
     }
 
     fn employee(&self, key: &str) -> &Employee {
         self.company.employees.iter().find(|employee| employee.key == key).unwrap()
+    }
+}
+
+/// A merge changes the id of an entry, so this follows the passwords themselves.
+fn check_logins(people: &[Person]) {
+    for person in people.iter().filter(|person| !person.password_hash.is_empty()) {
+        assert_eq!(person.department, person.password_hash, "{} has another's log-in", person.address);
     }
 }
 

@@ -7,6 +7,19 @@ const FOUNDERS: usize = 12;
 const DESKS: std::ops::Range<u32> = 101..119;
 const GIVEN_NAMES: [&str; 5] = ["Anna", "Jörg", "Cleo", "Dora", "Emil"];
 
+/// What makes the sources of a company harder to match.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Habits {
+    /// The phone systems shorten the names, and the other sources lack the numbers of some employees.
+    pub shortens_names: bool,
+    /// The PBX has one mail address at all extensions, and the lists have that address for some employees.
+    pub shares_mailbox: bool,
+    /// Employees without a desk give the number of the first employee, the receptionist, as their work number.
+    pub has_switchboard: bool,
+    /// A newcomer may get the staff number of a leaver in any month.
+    pub reuses_staff_numbers: bool,
+}
+
 #[derive(Clone, Debug)]
 pub struct Employee {
     /// Never changes. Every row has it as its department, which the rules do not read.
@@ -20,6 +33,10 @@ pub struct Employee {
     /// What the employee has typed into the portal of billing.
     pub typed_mail: Option<String>,
     pub number: Option<u32>,
+    /// Chooses the form of the shortened name, and whether the directories have the number.
+    pub style: usize,
+    /// The lists have the shared mailbox in place of the employee's own.
+    pub uses_shared_mailbox: bool,
     pub is_active: bool,
     /// Another employee has or had the same name. Only ids tell the two apart.
     pub has_namesake: bool,
@@ -42,7 +59,8 @@ pub enum Event {
     ReusesNickname,
     NamesakeJoins,
     ReturnsMarried,
-    /// A newcomer gets the staff number of a leaver with the same given name at once, and perhaps the desk.
+    /// A newcomer gets the staff number of a leaver with the same given name at once, and perhaps the desk. A shared mailbox
+    /// passes on with the job.
     ReusesStaffNumber,
     /// A boss without a number joins, and then an assistant with the same given name. The two are the last employees.
     BossJoins,
@@ -50,12 +68,22 @@ pub enum Event {
 
 pub struct Company {
     pub employees: Vec<Employee>,
+    pub habits: Habits,
     pub rng: TestRng,
     /// The marriages that have changed a mail address.
     pub new_mails: usize,
     family_names: usize,
     /// The employees who have had an event in this month.
     busy: Vec<usize>,
+}
+
+impl Habits {
+    /// Returns each of the 16 sets in turn, beginning with all habits.
+    pub fn numbered(number: usize) -> Habits {
+        let [shortens_names, shares_mailbox, has_switchboard, reuses_staff_numbers] =
+            [1, 2, 4, 8].map(|bit| number & bit == 0);
+        Habits { shortens_names, shares_mailbox, has_switchboard, reuses_staff_numbers }
+    }
 }
 
 impl Event {
@@ -78,15 +106,29 @@ impl Employee {
         format!("{} {}", self.given_name, self.family_name)
     }
 
+    pub fn short_name(&self) -> String {
+        let Employee { given_name, family_name, .. } = self;
+        match self.style % 3 {
+            0 => format!("{}. {family_name}", &given_name[..1]),
+            1 => family_name.clone(),
+            _ => format!("{family_name}, {given_name} (Sales)"),
+        }
+    }
+
+    /// Returns whether a directory leaves the employee's number to a source of phones that shortens names.
+    pub fn may_lack_number(&self) -> bool {
+        self.style % 4 == 1
+    }
+
     pub fn mail(&self) -> String {
         format!("{}@mail.test", self.nickname)
     }
 }
 
 impl Company {
-    pub fn new(rng: TestRng) -> Company {
+    pub fn new(rng: TestRng, habits: Habits) -> Company {
         let mut company =
-            Company { employees: Vec::new(), rng, new_mails: 0, family_names: 0, busy: Vec::new() };
+            Company { employees: Vec::new(), habits, rng, new_mails: 0, family_names: 0, busy: Vec::new() };
         for _ in 0..FOUNDERS {
             company.apply(Event::Joins);
         }
@@ -95,6 +137,14 @@ impl Company {
 
     pub fn begin_month(&mut self) {
         self.busy.clear();
+        if self.habits.has_switchboard {
+            // The receptionist has no events, so that only a colleague could change her entry.
+            self.busy.push(0);
+        }
+    }
+
+    pub fn switchboard(&self) -> Option<u32> {
+        self.employees[0].number.filter(|_| self.habits.has_switchboard)
     }
 
     pub fn pick<T: Clone>(&mut self, items: &[T]) -> Option<T> {
@@ -109,7 +159,9 @@ impl Company {
     pub fn apply(&mut self, event: Event) -> Option<&Employee> {
         let desk = self.free_desk();
         let is_seated = |employee: &Employee| employee.is_active && employee.number.is_some();
-        let can_return = |employee: &Employee| !employee.is_active && !employee.nickname.is_empty();
+        let can_return = |employee: &Employee| {
+            !employee.is_active && !employee.nickname.is_empty() && !employee.staff_number.is_empty()
+        };
         let place = match event {
             Event::Joins => self.hire(desk),
             Event::JoinsWithoutNumber => self.hire(None),
@@ -167,7 +219,8 @@ impl Company {
                 self.employees[leaver].is_active = false;
                 let number = if self.flips() { self.employees[leaver].number } else { desk };
                 let place = self.hire(number);
-                self.employees[place].staff_number = self.employees[leaver].staff_number.clone();
+                self.employees[place].staff_number = std::mem::take(&mut self.employees[leaver].staff_number);
+                self.employees[place].uses_shared_mailbox = self.employees[leaver].uses_shared_mailbox;
                 self.employees[place].given_name = self.employees[leaver].given_name;
                 place
             }
@@ -203,6 +256,8 @@ impl Company {
             family_name,
             typed_mail: None,
             number,
+            style: place,
+            uses_shared_mailbox: self.habits.shares_mailbox && place % 3 == 2,
             is_active: true,
             has_namesake: false,
             is_unrecognisable: false,
@@ -220,7 +275,8 @@ impl Company {
             self.new_mails += 1;
         }
         employee.family_name = family_name;
-        employee.is_unrecognisable |= !employee.is_active || employee.number.is_none();
+        let is_hidden = self.habits.shortens_names && employee.may_lack_number();
+        employee.is_unrecognisable |= !employee.is_active || employee.number.is_none() || is_hidden;
     }
 
     fn new_family_name(&mut self) -> String {
