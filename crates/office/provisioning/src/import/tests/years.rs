@@ -261,11 +261,12 @@ impl Year {
         } else {
             let list = source.list(&self.company, self.hides_numbers());
             let options = ImportOptions { kept: self.kept_from(source), ..source.options() };
-            self.import(list.clone(), options.clone());
+            let mut has_effect = self.import(list.clone(), options.clone());
             while self.answer() {
-                self.import(list.clone(), options.clone());
+                has_effect = self.import(list.clone(), options.clone());
             }
-            let again = self.import(list, options);
+            // A run without an effect has stored nothing, so its repetition would be the same run.
+            let again = has_effect && self.import(list, options);
             assert!(!again || self.is_confused, "a repeated run changes or asks something");
         }
     }
