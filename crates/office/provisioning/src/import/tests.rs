@@ -216,7 +216,10 @@ fn a_row_with_a_shared_mailbox_and_the_name_of_two_people_adds_no_third_person()
     let mut list = rows(&[",Anna,info", "102,Ben,info"]);
     list[0].other_address = "anna@lab.test".into();
 
-    assert_eq!(actions(&plan(&tenancy, list, &ImportOptions::default())), ["skipped", "same"]);
+    let plan = plan(&tenancy, list, &ImportOptions::default());
+
+    assert_eq!(actions(&plan), ["change", "same"]);
+    assert_eq!(plan.rows[0].address, "anna@lab.test");
 }
 
 #[test]

@@ -251,8 +251,7 @@ impl Matcher<'_> {
 
     fn yield_number(&self, row: &mut Row) {
         row.unapplied = Some(row.address.clone());
-        let lacks_own_mail = row.fields.email.is_none() || row.shares_mail;
-        let has_only_name = !row.is_scim() && row.record.id.is_empty() && lacks_own_mail;
+        let has_only_name = !row.is_scim() && row.record.id.is_empty() && row.fields.email.is_none();
         if row.outcome == Outcome::Moves {
             row.outcome = Outcome::Describes;
         } else if has_only_name && self.catalogue.with_name(&row.domain, row.fields.name()).next().is_some() {

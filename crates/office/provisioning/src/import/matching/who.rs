@@ -231,7 +231,9 @@ impl Matcher<'_> {
 
     /// A stored row without a number has the address of its keeper, only so that an answer can name the row.
     fn by_number(&self, row: &Row) -> Option<Person> {
-        self.holder(&row.address).filter(|_| row.stored.is_none() || row.has_number())
+        // Without its user name, a row that fits two entries would add another entry in each run.
+        let address = if row.address.is_empty() { &row.other_address } else { &row.address };
+        self.holder(address).filter(|_| row.stored.is_none() || row.has_number())
     }
 
     fn by_id(&self, row: &Row) -> Option<Person> {
