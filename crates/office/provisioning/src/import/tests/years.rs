@@ -435,9 +435,9 @@ impl Year {
         // Only the leaver has the short name yet, so the row of a namesake is skipped, with a warning.
         self.is_confused |= self.company.habits.shortens_names
             && plan.rows.iter().filter(|row| row.detail.contains("this person has left")).any(|row| {
-                let holder = self.tenancy.catalogue.present(&row.address).filter(|holder| !has_left(holder));
-                holder.is_some_and(|holder| holder.department == row.department)
-                    && self.employee(&row.department).has_namesake
+                let mut leavers = self.tenancy.catalogue.people().filter(has_left);
+                self.employee(&row.department).has_namesake
+                    && leavers.all(|leaver| leaver.department != row.department)
             });
         for (erased, _) in &plan.erasures {
             let employee = self.employee(&erased.department);
