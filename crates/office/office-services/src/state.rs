@@ -1,5 +1,6 @@
 //! What the services and tasks of the office share. Each of the two types is the manager's type with the office's parts added.
 
+use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::Arc;
 
@@ -30,6 +31,17 @@ pub struct OfficeApi {
     pub failed_logins: Mutex<logins::FailedLogins>,
     pub pbx_client: PbxClient,
     pub pbx_links: PbxLinksService,
+}
+
+impl OfficeApi {
+    /// Returns the names of the people whom registrations have entered, by domain. The endpoint of such a person may have no hint.
+    pub fn vouched_names(&self) -> BTreeMap<String, Vec<String>> {
+        let mut names = BTreeMap::<_, Vec<_>>::new();
+        for user in self.known_catalogue().catalogue.vouched_people() {
+            names.entry(user.domain().to_owned()).or_default().push(user.user().into_owned());
+        }
+        names
+    }
 }
 
 impl OfficeLink {

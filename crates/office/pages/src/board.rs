@@ -75,7 +75,8 @@ impl Board {
     ) -> ApiResult<Board> {
         let statuses = StatusBoard::open_within(FIRST_TILES_TIMEOUT, &pages.service, caller, people).await?;
         let pbx_domains = pbx_domains(pages, caller, &statuses.people);
-        let down_domains = pages.pbx_outages.among(&pages.service, &pbx_domains, MAX_AGE).await;
+        let max_age = if suggests_outage(&statuses) { MAX_AGE_IN_DOUBT } else { MAX_AGE };
+        let down_domains = pages.pbx_outages.among(&pages.service, &pbx_domains, max_age).await;
         let places = 0..statuses.people.len();
         let hidden = places.clone().filter(|place| statuses.seen[*place] == SeenPerson::Hidden).collect();
         let language = Language::current();
@@ -106,6 +107,7 @@ impl Board {
             return Ok((headers, first).into_response());
         }
         let (now, lifetime) = (Instant::now(), visitor.session.seconds_left(unix_now()).min(LONGEST));
+        let doubt = if suggests_outage(&self.statuses) { RECHECK * 2 } else { Duration::ZERO };
         let live = Live {
             _permit: visitor.pages.service.streams.admit_board()?,
             visitor,
@@ -113,7 +115,7 @@ impl Board {
             beat_at: now + BEAT,
             reported,
             reports_pbx,
-            doubt_ends_at: now,
+            doubt_ends_at: now + doubt,
             recheck_at: now + RECHECK,
             ends_at: now + Duration::from_secs(lifetime),
         };
@@ -204,6 +206,12 @@ fn pbx_domains(pages: &Pages, caller: &Caller, people: &[PresentityKey]) -> BTre
         domains.insert(catalogue::domain_of(&example).to_owned());
     }
     domains
+}
+
+/// Returns whether most people of a board are unreachable, as after the loss of a link.
+fn suggests_outage(board: &StatusBoard) -> bool {
+    let is_lost = |seen: &&SeenPerson| matches!(seen, SeenPerson::Visible(_, tile) if is_unreachable(tile));
+    2 * board.seen.iter().filter(is_lost).count() > board.seen.len()
 }
 
 fn is_unreachable(tile: &v1::Tile) -> bool {

@@ -34,13 +34,13 @@ use self::names::ColleagueNames;
 use self::next_call::NextCall;
 use self::own_calendar::CalendarFields;
 use self::sources::{Device, Past, chosen, devices, is_quiet, is_quiet_at_pbx, own_note, past, shows_phone};
-pub use self::status::{Choice, Duration, NOTE_SOURCE, StatusChange, choices, durations, save_note};
+pub use self::status::{Choice, Duration, StatusChange, choices, durations, save_note};
 use self::status::{ENDS, seconds_to_end};
 use super::approval::{self, Approval};
 use super::frame::Frame;
 use super::language::{Phrase, t};
 use super::tile::Shown;
-use super::view::{self, Moment, short, span};
+use super::view::{self, Moment, NOTE_SOURCE, short, span};
 use super::visitor::{Answer, Fields, Refusal, Visitor, explained, rendered, see_other, sentence};
 use super::wall::events_path;
 use super::{Pages, Shared, session};
@@ -212,9 +212,10 @@ async fn page(visitor: &Visitor, who: &PresentityKey, done: &str, refused: Refus
     let is_outweighed = matches!(done, "available" | "status")
         && Status::parse(shown.status)
             .is_some_and(|seen| seen != status && ![Status::Unreachable, Status::Custom].contains(&seen));
-    let stored_note = own_note(status, chosen.map_or("", |source| &source.note));
+    let alone = sources.sources.iter().find(|source| source.source == NOTE_SOURCE);
+    let stored_note = own_note(status, alone.or(chosen).map_or("", |source| &source.note));
     let is_quiet_at_pbx = is_quiet_at_pbx(&sources.sources) && !chosen.is_some_and(is_quiet);
-    // "Save" sends the status of the form, which would end the PBX's do not disturb unasked. So the form has neither, and the user clicks a status.
+    // "Save" sends the status of the form, which would end the PBX's do not disturb unasked. So the form has none, and saves only the note.
     let preselected = (!is_quiet_at_pbx).then_some(status);
     let is_typed = typed.has("note");
     let note = if is_typed { typed.get("note").to_owned() } else { stored_note.clone() };
@@ -281,6 +282,7 @@ async fn page(visitor: &Visitor, who: &PresentityKey, done: &str, refused: Refus
             _ if is_outweighed => Some(t("me-done-outweighed")),
             "available" => Some(t("me-done-available")),
             "status" => Some(t("me-done-status")),
+            "note" => Some(t("colleagues-note-saved")),
             "forwards" => Some(t("me-done-forwards")),
             "calendar" => Some(t("me-done-calendar")),
             "no-calendar" => Some(t("me-done-no-calendar")),
@@ -333,6 +335,9 @@ pub async fn set_status(pages: Shared, visitor: Visitor, body: Bytes) -> Answer 
     let fields = Fields::of_form(&visitor, &body)?;
     let who = user_of_form(&pages, caller, &fields)?;
     let change = async {
+        if fields.has("note") && fields.get("status").is_empty() && fields.get("click").is_empty() {
+            return save_note(&pages, caller, &who, "", &fields).await.map(|()| "note");
+        }
         let change = StatusChange::parse(&fields)?;
         // "Save" means the status that the page showed.
         if let Some(was) = fields.all("was").next().filter(|_| fields.get("click").is_empty()) {
@@ -341,11 +346,11 @@ pub async fn set_status(pages: Shared, visitor: Visitor, body: Bytes) -> Answer 
                 return Err(ApiError::bad_request(reasons::status_changed(), reasons::save_again()));
             }
         }
-        change.apply(&pages, caller, &who).await.map(|()| change.status)
+        change.apply(&pages, caller, &who).await?;
+        Ok(if change.status == Status::Available { "available" } else { "status" })
     };
     match change.await {
-        Ok(Status::Available) => Ok(see_other(&back(caller, &who, "available"))),
-        Ok(_) => Ok(see_other(&back(caller, &who, "status"))),
+        Ok(done) => Ok(see_other(&back(caller, &who, done))),
         Err(error) if matches!(error.status(), StatusCode::BAD_REQUEST | StatusCode::PAYLOAD_TOO_LARGE) => {
             Refused::by(fields, &error).show(&visitor, &who, error).await
         }

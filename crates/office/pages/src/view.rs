@@ -7,9 +7,10 @@ use presence::status::Status;
 use presence::time::Timestamp;
 use proto::v1;
 
-use super::language::t;
-use super::person::NOTE_SOURCE;
+use super::language::{t, without_error_number};
 
+/// The source of a note without a status. It is a source of its own, so that the note replaces no choice.
+pub const NOTE_SOURCE: &str = "portal:note";
 pub const DAY: u64 = 86_400;
 /// The statuses that a person can choose, with the digits of the voice menu in this order.
 pub const CHOICES: [Status; 6] = [
@@ -121,19 +122,6 @@ pub fn is_observed_call(source: &str) -> bool {
 /// Returns an address without `sip:`.
 pub fn short(uri: &str) -> &str {
     uri.strip_prefix("sip:").unwrap_or(uri)
-}
-
-/// Returns an error without the numbers of the operating system: `Connection refused` for `Connection refused (os error 111)`.
-pub fn without_error_number(error: &str) -> String {
-    let mut plain = String::new();
-    let mut rest = error;
-    while let Some((before, number)) = rest.split_once(" (os error ")
-        && let Some((_, after)) = number.split_once(')')
-    {
-        plain.push_str(before);
-        rest = after;
-    }
-    plain + rest
 }
 
 /// Returns a sentence of a finding as HTML, with the commands and settings between backticks as code. A sentence may quote a name that a

@@ -335,7 +335,7 @@ fn lit_statuses(field: &str, names: &[String]) -> Result<Vec<Status>, BadPbx> {
     names.iter().map(status).collect()
 }
 
-fn allowed(field: &str, texts: &[String]) -> Result<Numbers, BadPbx> {
+pub(crate) fn allowed(field: &str, texts: &[String]) -> Result<Numbers, BadPbx> {
     if texts.is_empty() {
         return Err(invalid(field, "is empty; list numbers and patterns such as _1XX, or remove `calls`"));
     }

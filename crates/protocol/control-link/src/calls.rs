@@ -62,7 +62,7 @@ impl CallRefusal {
             CallRefusal::NoExtension => reasons::call_no_phone(),
             CallRefusal::TooOften(value) => reasons::call_rate(&value),
             CallRefusal::NotConnected => reasons::call_link(),
-            CallRefusal::Refused(value) => reasons::call_refused().because(value.as_str()),
+            CallRefusal::Refused(value) => reasons::call_refused().because(value.trim_end_matches('.')),
         }
     }
 }

@@ -204,6 +204,8 @@ pub struct PersonCard {
     pub email: String,
     /// Empty for a user.
     pub role: String,
+    /// Blocked or hidden.
+    pub has_left: bool,
 }
 
 /// The body of `POST /v1/pairs`, and its answer.
@@ -522,7 +524,7 @@ impl UnpairedPerson {
     }
 }
 
-from_message!(PersonCard => PersonCard { address, id, name, department, email, role });
+from_message!(PersonCard => PersonCard { address, id, name, department, email, role, has_left });
 from_message!(UnpairedPeople => UnpairedPeople { people_count, entries_count } lists { people, entries, sharing_mail });
 from_message!(Department => Department { slug, name, people });
 from_message!(RowQuestion => ImportQuestion { event, text, address, may_be_same });

@@ -41,15 +41,6 @@ pub async fn run(link: OfficeLink) {
     }
 }
 
-/// Returns the names of the people whom registrations have entered, by domain. The endpoint of such a person may have no hint.
-pub fn vouched_names(api: &OfficeApi) -> BTreeMap<String, Vec<String>> {
-    let mut names = BTreeMap::<_, Vec<_>>::new();
-    for user in api.known_catalogue().catalogue.vouched_people() {
-        names.entry(user.domain().to_owned()).or_default().push(user.user().into_owned());
-    }
-    names
-}
-
 async fn read_due(link: &OfficeLink, api: &OfficeApi, readings: &mut Readings) {
     let entries = api.integrations.entries();
     let is_read = |pbx: &Arc<CheckedPbx>| pbx.has_ami() && pbx.settings.upstream;
@@ -81,7 +72,7 @@ async fn read_due(link: &OfficeLink, api: &OfficeApi, readings: &mut Readings) {
     if due.is_empty() {
         return;
     }
-    let mut names = vouched_names(api);
+    let mut names = api.vouched_names();
     let mut reads = Vec::new();
     for pbx in due {
         let domain = pbx.settings.domain.clone();

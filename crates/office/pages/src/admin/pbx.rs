@@ -19,7 +19,7 @@ use super::settings::Kind::{self, Choice, Flag, LampStatuses, List, Secret, Text
 use super::settings::{Section, Setting, changed, setting};
 use super::{Editor, Scope, Visit};
 use crate::frame::Frame;
-use crate::view::without_error_number;
+use crate::language::without_error_number;
 use crate::visitor::{Answer, Fields};
 
 const PATH: &str = "/admin/pbx";

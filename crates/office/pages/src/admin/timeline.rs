@@ -12,8 +12,7 @@ use presence::compositor::SourceOrigin;
 use presence::status::Status;
 use proto::v1;
 
-use crate::person::NOTE_SOURCE;
-use crate::view::stated;
+use crate::view::{NOTE_SOURCE, stated};
 
 /// The length of a step, in milliseconds. The days of every time zone have a whole number of steps.
 pub const STEP: u64 = 5 * 60 * 1_000;

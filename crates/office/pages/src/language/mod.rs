@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use api::config::ApiStartError;
 use fluent_bundle::{FluentArgs, FluentValue};
-pub use refusals::{in_words_of_pages, translated};
+pub use refusals::{in_words_of_pages, translated, without_error_number};
 use texts::{ENGLISH, GERMAN, Texts};
 
 const MAX_FILES: usize = 32;

@@ -8,13 +8,25 @@ use reasons::{Clause, Reason};
 
 use super::texts::{Texts, id_of_clause};
 use super::{Language, t};
-use crate::view::without_error_number;
 
 /// Returns a reason in the current language. The pages of administrators keep the words of the API and the manual.
 pub fn translated(reason: &Reason) -> String {
     let is_translated = !Language::current().offered.0.is_empty();
     let text = if is_translated { in_words_of_pages(reason) } else { reason.to_string() };
     without_error_number(&text)
+}
+
+/// Returns an error without the numbers of the operating system: `Connection refused` for `Connection refused (os error 111)`.
+pub fn without_error_number(error: &str) -> String {
+    let mut plain = String::new();
+    let mut rest = error;
+    while let Some((before, number)) = rest.split_once(" (os error ")
+        && let Some((_, after)) = number.split_once(')')
+    {
+        plain.push_str(before);
+        rest = after;
+    }
+    plain + rest
 }
 
 /// Returns a reason by the texts of the current language, also on the pages of administrators.

@@ -5,10 +5,9 @@ use presence::position::Position;
 use presence::status::Status;
 use proto::v1;
 
-use super::NOTE_SOURCE;
 use crate::language::t;
 use crate::tile::own_words;
-use crate::view::{self, Moment, source_label, span, status_label};
+use crate::view::{self, Moment, NOTE_SOURCE, source_label, span, status_label};
 
 pub struct Device {
     pub name: String,

@@ -10,14 +10,12 @@ use proto::v1;
 
 use super::sources::{chosen, own_note};
 use crate::language::{Phrase, t};
-use crate::view::{CHOICES, DAY, label, span};
+use crate::view::{CHOICES, DAY, NOTE_SOURCE, label, span};
 use crate::visitor::Fields;
 use crate::{Pages, session};
 
 /// The source that holds what was chosen here.
 const SOURCE: &str = "portal";
-/// The source of a note without a status. It is a source of its own, so that the note replaces no choice.
-pub const NOTE_SOURCE: &str = "portal:note";
 /// The source in which `available` needs no status of its own.
 const FEATURE_CODE: &str = "feature-code";
 /// Begins a value of the field `for` that is an end in seconds since 1970, and no duration.

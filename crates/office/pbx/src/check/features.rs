@@ -3,7 +3,7 @@
 use control_link::AmiFeatures;
 
 use super::{CheckFinding, CheckVerdict, fails, warning, works};
-use crate::control_settings::AmiSettings;
+use crate::control_settings::{AmiSettings, Calls, allowed};
 
 type Outcome = (CheckVerdict, String);
 
@@ -20,7 +20,9 @@ pub(super) fn findings(ami: &AmiSettings, found: &AmiFeatures) -> Vec<CheckFindi
     if let Some(calls) = &ami.calls {
         let originate = [("Originate", "originate")];
         let context = &calls.context;
-        add("ami.calls", &originate, of_dialplan(found.has_context, &format!("the context {context}")));
+        let of_context = of_dialplan(found.has_context, &format!("the context {context}"));
+        let outcome = forbidden_slot(calls, found).filter(|_| of_context.0 == CheckVerdict::Works);
+        add("ami.calls", &originate, outcome.unwrap_or(of_context));
         if let Some(prefix) = &calls.pickup {
             add(
                 "ami.calls.pickup",
@@ -73,7 +75,16 @@ fn missing_rights(found: &AmiFeatures, needs: &[(&str, &str)]) -> Option<Outcome
     }
     let rights = rights.join(" and ");
     Some(fails(format!(
-        "the PBX does not allow it; add {rights} to `write` in manager.conf, and run `manager reload`"
+        "the PBX does not allow it; add {rights} to `write` in manager.conf, and run `manager reload`; the link needs up to 30 s to take new rights"
+    )))
+}
+
+/// A parked call is taken by a call to its slot.
+fn forbidden_slot(calls: &Calls, found: &AmiFeatures) -> Option<Outcome> {
+    let allowed = allowed("ami.calls.allowed", &calls.allowed).ok()?;
+    let slot = found.parking_slots.iter().find(|slot| !allowed.contains(slot))?;
+    Some(warning(format!(
+        "calls work, but a call that is parked at {slot} cannot be taken; add the parking slots to the allowed numbers"
     )))
 }
 
@@ -91,6 +102,20 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_parking_slot_that_may_not_be_called_is_named() {
+        for (numbers, expected) in [(json!(["_1XX"]), Warning), (json!(["_1XX", "701"]), Works)] {
+            let ami = json!({ "server": "a.test", "user": "u", "calls": { "context": "phones", "allowed": numbers } });
+            let found = AmiFeatures {
+                allowed_actions: Some(vec!["Originate"]),
+                parking_slots: ["701".to_owned()].into(),
+                ..AmiFeatures::default()
+            };
+
+            assert_eq!(findings(&serde_json::from_value(ami).unwrap(), &found)[0].verdict, expected);
+        }
+    }
 
     #[test]
     fn each_feature_has_its_own_result() {

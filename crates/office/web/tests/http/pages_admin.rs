@@ -105,7 +105,7 @@ async fn a_person_is_added_in_the_domain_of_the_page_and_listed_by_name() {
     browser.send(rules, rules, &[("watchers", "202, Anna Berg"), ("effect", "block")]).await;
 
     let page = browser.text(rules).await;
-    assert!(page.contains("201@b.test") && page.contains("<small>rule-"), "{page}");
+    assert!(page.contains("201@b.test") && page.contains("rule=rule-"), "{page}");
     assert!(browser.text("/operator/customers?name=acme").await.contains("#mail-domains"));
 }
 

@@ -97,9 +97,7 @@ async fn one_request_merges_all_its_pairs_or_none() {
     api.operate(Method::POST, "/v1/pairs", json!({"pairs": pairs})).await;
 
     assert_eq!(refused, 400);
-    let listed = api.operate(Method::GET, "/v1/pairs", Value::Null).await["entries"].to_string();
-    assert!(
-        listed.contains("Di Ebner") && listed.contains("Eva Falk") && !listed.contains("D. Ebner"),
-        "{listed}"
-    );
+    let listed = api.operate(Method::GET, "/v1/people", Value::Null).await.to_string();
+    let is_listed = |user| listed.contains(&format!(r#""address":"{user}@vedette.test""#));
+    assert_eq!(["821", "822", "di", "eva"].map(is_listed), [true, true, false, false], "{listed}");
 }

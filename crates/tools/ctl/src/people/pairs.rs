@@ -62,7 +62,10 @@ fn list(unpaired: &UnpairedPeople) -> String {
     if !unpaired.people.is_empty() {
         parts.push(people_table(&unpaired.people));
     }
-    parts.push(format!("Numbers without a person: {}", unpaired.entries_count));
+    // Alone, this count would suggest a fault in every company whose people come from its PBX.
+    if unpaired.people_count > 0 {
+        parts.push(format!("Numbers without a person: {}", unpaired.entries_count));
+    }
     if !unpaired.people.is_empty() && !unpaired.entries.is_empty() {
         parts.push(cards_table(&unpaired.entries));
         parts.push("--accept merges all suggestions, and PERSON=NUMBER any other pair.".to_owned());

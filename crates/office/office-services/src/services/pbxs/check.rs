@@ -27,7 +27,6 @@ use super::unvouched;
 use crate::links::pbx_client::known_sender;
 use crate::links::requests::JobRequest;
 use crate::state::{OfficeApi, OfficeLink};
-use crate::tasks::barred_watchers::vouched_names;
 
 pub struct PbxChecker {
     running: Semaphore,
@@ -227,7 +226,7 @@ impl RunningCheck<'_> {
         if !matches!(answers.control, Some(Ok(_))) || !pbx.has_ami() || !pbx.settings.upstream {
             return answers;
         }
-        let names = vouched_names(api).remove(&pbx.settings.domain).unwrap_or_default();
+        let names = api.vouched_names().remove(&pbx.settings.domain).unwrap_or_default();
         let listed = timeout_at(deadline, pbx::list_endpoints(pbx.clone(), all, &names)).await;
         let endpoints = listed.unwrap_or_else(|_| Err("the PBX does not answer in time".to_owned()));
         if let Ok(endpoints) = &endpoints {

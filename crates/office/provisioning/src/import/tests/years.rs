@@ -8,7 +8,7 @@
 mod company;
 mod sources;
 
-use catalogue::succession::{has_left, has_role_or_login, is_unpaired_entry, scim_id};
+use catalogue::succession::{has_left, has_role_or_login, scim_id};
 use proptest::test_runner::{RngAlgorithm, TestRng};
 
 use self::company::{Company, Employee, Event, Habits};
@@ -215,8 +215,11 @@ impl Year {
             });
             let (person, suggestion) =
                 listed.unwrap_or_else(|| panic!("{key} is silently doubled at {addresses:?}"));
+            let is_ordinary = |entry: &proto::v1::PersonCard| entry.role.is_empty() && person.role.is_empty();
             match unpaired.entries.iter().find(|entry| entry.department == key) {
-                Some(entry) if !employee.has_namesake && !employee.is_unrecognisable => {
+                Some(entry)
+                    if !employee.has_namesake && !employee.is_unrecognisable && is_ordinary(entry) =>
+                {
                     assert_eq!(suggestion.as_ref(), Some(entry), "the suggestion for {key}");
                 }
                 Some(_) => {}
@@ -277,7 +280,8 @@ impl Year {
         if !self.hides_numbers() || source.has_phones() {
             return BTreeSet::new();
         }
-        let entries = self.tenancy.catalogue.people().filter(is_unpaired_entry);
+        let catalogue = &self.tenancy.catalogue;
+        let entries = catalogue.people().filter(|person| catalogue.is_unpaired_entry(person));
         let is_employed = |entry: &Person| {
             let employee = self.employee(&entry.department);
             employee.is_active && employee.may_lack_number()
