@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catalogue::succession::{is_name_of_person, is_unpaired_person, name_words};
+use catalogue::succession::{has_left, is_name_of_person, is_unpaired_person, name_words};
 use catalogue::{PeopleQuery, Tenancy, domain_of, person_card};
 use proto::v1::{PersonCard, UnpairedPeople, UnpairedPerson};
 
@@ -19,14 +19,14 @@ pub fn unpaired_people(tenancy: &Tenancy, domains: &[String]) -> UnpairedPeople 
     let mut people = Vec::new();
     let mut entries = Vec::new();
     let mut by_mail = BTreeMap::<_, Vec<_>>::new();
-    for found in tenancy.catalogue.find(PeopleQuery { domains, ..PeopleQuery::default() }) {
+    for found in tenancy.catalogue.find(PeopleQuery { domains, has_hidden: true, ..PeopleQuery::default() }) {
         let person = found.person();
         if is_unpaired_person(&person) {
             people.push(person_card(&person));
         } else if tenancy.catalogue.is_unpaired_entry(&person) {
             entries.push(person_card(&person));
         }
-        if !person.email.is_empty() {
+        if !person.email.is_empty() && !has_left(&person) && person.erasure == 0 {
             let tenant = tenancy.tenant_of(domain_of(&person.address));
             by_mail.entry((tenant, person.email)).or_default().push(person.address);
         }
@@ -76,7 +76,7 @@ fn suggestions(people: &[PersonCard], entries: &[PersonCard]) -> Vec<Option<usiz
         // A mailbox may be that of a colleague, so the mail address counts only for an entry without a name.
         places.retain(|&place| {
             let other = &entry_words[place];
-            other.is_empty() || is_part_of(other, &words) || is_part_of(&words, other)
+            other.is_empty() || are_spellings(other, &words)
         });
         for &place in &places {
             people_of_entry[place] += 1;
@@ -102,6 +102,11 @@ fn words_of(card: &PersonCard) -> Vec<String> {
 /// Returns the mail address, and the words that are no initials.
 fn keys(card: &PersonCard, words: &[String]) -> Vec<String> {
     words.iter().chain([&card.email]).filter(|key| key.chars().count() > 1).cloned().collect()
+}
+
+/// Returns whether the words of one name abbreviate those of the other.
+pub(crate) fn are_spellings(one: &[String], other: &[String]) -> bool {
+    is_part_of(one, other) || is_part_of(other, one)
 }
 
 /// Returns whether each word of `short` is a word of `long` or its initial. A word of `long` counts once, or `B. Berg` would fit

@@ -2,7 +2,7 @@
 
 use catalogue::succession::{
     SCIM, UNNAMED, has_id, is_desk, is_extension, is_name, is_name_of_person, is_other_name, name_hash,
-    scim_id,
+    name_words, scim_id,
 };
 use proto::v1::Person;
 
@@ -49,6 +49,12 @@ impl Row {
 
     pub fn has_same_name(&self, person: &Person) -> bool {
         self.has_name() && is_name(&person.name) && !is_desk(person) && !self.has_other_name(person)
+    }
+
+    /// Returns whether the row has the person's number, and one name abbreviates the other, as a PBX does.
+    pub fn is_spelling_of(&self, person: &Person) -> bool {
+        let [own, other] = [self.fields.name(), &person.name].map(name_words);
+        self.address == person.address && crate::pairs::are_spellings(&own, &other)
     }
 
     pub fn has_same_mail(&self, person: &Person) -> bool {

@@ -58,7 +58,7 @@ fn a_row_waits_if_it_contradicts_the_person() {
         ("101,Zoe,anna", ["waits"; 3]),
         (",Zoe,anna", ["waits"; 3]),
         ("205,Anna,anna,2", ["waits"; 3]),
-        ("101,Anna Berg,anna", ["waits"; 3]),
+        ("101,Anna Berg,anna", ["change"; 3]),
         ("101,ANNA", ["change"; 3]),
         ("101,101", ["same"; 3]),
     ] {
@@ -500,17 +500,14 @@ fn a_longer_name_in_the_same_list_is_a_question() {
 }
 
 #[test]
-fn an_abbreviation_in_another_system_is_asked_about_once() {
+fn an_abbreviation_at_the_own_number_is_no_question() {
     let pbx = ImportOptions { source: RowSource::Pbx, ..ImportOptions::default() };
-    let before = administrator(&import(&empty(), &["101,Anna Berg,anna"]), "101");
-    let answered = ImportOptions { source: RowSource::Pbx, ..decision("101", RowChoice::SamePerson) };
+    let before = import(&empty(), &["101,Anna Berg,anna"]);
 
-    for export in [["101,A. Berg"], ["101,Berg"], ["101,Anna,anna"]] {
-        let after = stored(&before, plan(&before, rows(&export), &answered));
-
-        assert_eq!(actions(&plan(&before, rows(&export), &pbx)), ["waits"], "{export:?}");
-        assert_eq!(everybody(&after), ["101 Anna Berg administrator"], "{export:?}");
-        assert_eq!(actions(&plan(&after, rows(&export), &pbx)), ["same"], "{export:?}");
+    for (row, expected) in
+        [("101,A. Berg", "same"), ("101,Berg", "same"), ("101,Anna,anna", "same"), ("101,B. Berg", "waits")]
+    {
+        assert_eq!(actions(&plan(&before, rows(&[row]), &pbx)), [expected], "{row}");
     }
 }
 

@@ -6,7 +6,7 @@ use crate::manager::Setup;
 use crate::server::{Api, TENANT, until};
 
 const FREEPBX: &str = "extension,name,tech,secret,voicemail_email,vedette_role
-101,Anna Berg,pjsip,pw1,anna@mail.test,administrator
+101,Anna,pjsip,pw1,anna@mail.test,administrator
 102,Ben Cole,pjsip,pw2,,
 103,Cy Dunn,pjsip,pw3,cy@mail.test,reception
 ";

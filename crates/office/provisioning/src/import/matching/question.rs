@@ -87,7 +87,13 @@ impl Matcher<'_> {
         if by == MatchedBy::Id {
             return !is_proved;
         }
-        !row.agrees_with(person) || self.may_be_mailbox(row, person) || self.changes_too_much(row, person, by)
+        // Single sign-on relies on the pair of name and mail address.
+        let keeps_mail = person.email.is_empty() || row.has_same_mail(person) || !row.owns_name(person);
+        let has_doubtful_name = row.has_other_name(person) && !(row.is_spelling_of(person) && keeps_mail);
+        has_doubtful_name
+            || row.has_other_mail(person)
+            || self.may_be_mailbox(row, person)
+            || self.changes_too_much(row, person, by)
     }
 
     /// An identity provider makes its ids itself, and the contract of billing binds an id to one person, who may marry. But a clerk may give

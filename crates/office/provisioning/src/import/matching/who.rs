@@ -10,6 +10,7 @@ use proto::v1::{Person, SourceKind};
 
 use super::{Matcher, find_shared};
 use crate::import::RowSource;
+use crate::import::ownership::{name_owner, name_rank};
 use crate::import::rows::{Match, MatchedBy, Outcome, Row};
 
 /// The people with one id, mail address or name who are compared with a row.
@@ -224,9 +225,12 @@ impl Matcher<'_> {
         self.holder(&row.namesake.as_ref().filter(|_| row.name_counts)?.address)
     }
 
-    /// Returns the holder of the row's number, unless the names differ. The handover of the number then asks about the holder.
+    /// Returns the holder of the row's number, if one of the two names is missing, or another system abbreviates the name.
     fn by_number_alone(&self, row: &Row) -> Option<Person> {
-        self.by_number(row).filter(|holder| !row.has_other_name(holder) || row.is_confirmed_as(holder))
+        let holder = self.by_number(row)?;
+        // Within one list, `Anna Kovacs` after `Anna` may be a successor.
+        let is_abbreviated = name_rank(row.kind) != name_owner(&holder) && row.is_spelling_of(&holder);
+        (!row.has_other_name(&holder) || is_abbreviated || row.is_confirmed_as(&holder)).then_some(holder)
     }
 
     /// A stored row without a number has the address of its keeper, only so that an answer can name the row.

@@ -83,7 +83,11 @@ fn the_shared_mail_addresses_of_release_0_5_0_stay_and_identify_at_most_one_pers
 fn pairing_the_doubles_of_release_0_5_0_loses_no_person_and_no_login() {
     let before = company_of_0_5_0();
 
-    let after = after_both_sources(&paired(&before, suggested_pairs(&before)));
+    let mut pairs = suggested_pairs(&before);
+    // An administrator gets no suggestion.
+    pairs.push(["anna@lab.test".into(), "101@lab.test".into()]);
+
+    let after = after_both_sources(&paired(&before, pairs));
 
     assert_eq!(
         everybody(&after),

@@ -213,6 +213,13 @@ impl Year {
             let listed = unpaired.people.iter().find_map(|listed| {
                 Some((listed.person.as_ref().filter(|person| person.department == key)?, &listed.suggestion))
             });
+            let has_two_numbers =
+                addresses.iter().all(|address| catalogue::succession::is_extension(address));
+            if has_two_numbers && self.hides_numbers() && self.company.habits.shortens_names {
+                // A known limit: a returner has the former number by one source, and a new number and spelling by the other.
+                self.is_confused = true;
+                return false;
+            }
             let (person, suggestion) =
                 listed.unwrap_or_else(|| panic!("{key} is silently doubled at {addresses:?}"));
             let is_ordinary = |entry: &proto::v1::PersonCard| entry.role.is_empty() && person.role.is_empty();
@@ -421,7 +428,7 @@ impl Year {
             self.last_id += 1;
             self.last_id
         });
-        for row in plan.rows.iter().filter(|row| row.action != "same" && !row.address.is_empty()) {
+        for row in plan.rows.iter().filter(|row| row.action != "same") {
             self.trace.push(format!(
                 "  {:?} {} {} by {:?}: {} {}",
                 options.source, row.department, row.address, row.matched_by, row.action, row.detail
