@@ -292,7 +292,7 @@ pub fn differences(before: &Person, after: &Person) -> Vec<&'static str> {
         (if is_blocked(after) { "blocked" } else { "unblocked" }, is_blocked(before) != is_blocked(after)),
         ("log-in", (&before.password_hash, &before.identity) != (&after.password_hash, &after.identity)),
         (
-            if after.waiting.is_some() { "a row waits" } else { "question closed" },
+            if after.waiting.is_some() { "question opened" } else { "question closed" },
             before.waiting != after.waiting,
         ),
         (

@@ -1,9 +1,9 @@
 //! Pairs the people without a number with the numbers without a person, and names the people who share a mail address.
 
-use api::error::ApiResult;
+use api::error::{ApiError, ApiResult};
 use askama::Template;
-use catalogue::MAX_PAIRS;
-use http_api::json::{PersonPair, UnpairedPeople, UnpairedPerson};
+use catalogue::{MAX_PAIRS, domain_of};
+use http_api::json::{PersonCard, PersonPair, UnpairedPeople, UnpairedPerson};
 
 use super::form::{Form, Outcome, answer};
 use super::{Editor, Visit};
@@ -18,27 +18,55 @@ struct PairsPage {
     frame: Frame,
     form: Form,
     unpaired: UnpairedPeople,
+    rows: Vec<PairRow>,
 }
 
-impl PairsPage {
-    /// Returns what was typed into a refused form, or else the suggestion.
-    fn number_of(&self, row: &UnpairedPerson) -> String {
-        let suggested = row.suggestion.as_ref().map_or("", |entry| &entry.address);
-        self.form.value(&format!("entry:{}", row.person.address), suggested)
-    }
+struct PairRow {
+    person: PersonCard,
+    /// The suggestion, or what was typed.
+    number: String,
+    /// The entry with that number, if it is a number without a person.
+    entry: Option<PersonCard>,
 }
 
 impl Editor for PairsEditor {
     async fn show(visit: &Visit, form: Form) -> Answer {
-        let mut unpaired = visit.service().people.unpaired(visit.caller()).await?;
-        unpaired.people.truncate(MAX_PAIRS);
-        answer(form, |form| PairsPage { frame: visit.visitor.frame(), form, unpaired })
+        let unpaired = visit.service().people.unpaired(visit.caller()).await?;
+        let mut rows = Vec::new();
+        for listed in unpaired.people.iter().take(MAX_PAIRS) {
+            let suggested = listed.suggestion.as_ref().map_or("", |entry| &entry.address);
+            let number = form.value(&format!("entry:{}", listed.person.address), suggested);
+            rows.push(PairRow::of(listed, number.trim(), &unpaired.entries));
+        }
+        answer(form, |form| PairsPage { frame: visit.visitor.frame(), form, unpaired, rows })
     }
 
     async fn change(visit: &Visit, fields: &Fields) -> ApiResult<Outcome> {
         let pairs = chosen_pairs(fields);
+        // One wrong digit would merge two colleagues for good, so the page shows the holder of a typed number first.
+        if pairs.iter().any(|pair| pair.entry_id.is_empty()) {
+            let hint = "check the names in the column “Entry of the number”, and merge again";
+            return Err(ApiError::bad_request("nothing is merged yet", hint));
+        }
         visit.service().people.merge_pairs(visit.caller(), &pairs).await?;
         Ok(Outcome::Show(Box::new(Form::noting(format!("Pairs merged: {}.", pairs.len())))))
+    }
+}
+
+impl PairRow {
+    fn of(listed: &UnpairedPerson, number: &str, entries: &[PersonCard]) -> PairRow {
+        let in_domain = format!("{number}@{}", domain_of(&listed.person.address));
+        let mut entries = listed.suggestion.iter().chain(entries);
+        let entry = entries.find(|entry| entry.address == number || entry.address == in_domain);
+        PairRow {
+            person: listed.person.clone(),
+            number: entry.map_or(number, |entry| &entry.address).to_owned(),
+            entry: entry.cloned(),
+        }
+    }
+
+    fn has_wrong_number(&self) -> bool {
+        self.entry.is_none() && !self.number.is_empty()
     }
 }
 
@@ -61,6 +89,20 @@ fn chosen_pairs(fields: &Fields) -> Vec<PersonPair> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_typed_number_shows_its_entry_or_is_marked() {
+        let card = |address: &str| PersonCard { address: address.into(), ..PersonCard::default() };
+        let listed = UnpairedPerson { person: card("anna@lab.test"), suggestion: Some(card("101@lab.test")) };
+        let shown = |number| {
+            let row = PairRow::of(&listed, number, &[card("102@lab.test"), card("103@other.test")]);
+            (row.has_wrong_number(), row.entry.map(|entry| entry.address))
+        };
+
+        assert_eq!(shown("102"), (false, Some("102@lab.test".into())));
+        assert_eq!(shown("103"), (true, None));
+        assert_eq!(shown(""), (false, None));
+    }
 
     #[test]
     fn a_suggestion_is_merged_only_if_it_is_ticked_or_all_are_accepted() {

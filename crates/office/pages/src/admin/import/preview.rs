@@ -366,7 +366,7 @@ impl PreviewRow {
         let answer = if question.may_be_same { "No, two people" } else { "Yes, hand the number over" };
         options.push(option(
             "different",
-            format!("{answer}: keep {holder} too, without the history of a desk that changes hands"),
+            format!("{answer}: keep {holder} too. A number that changes hands loses its history"),
             self.is_different,
         ));
         if !spares_holder {
