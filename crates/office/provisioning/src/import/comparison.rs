@@ -54,7 +54,7 @@ impl Row {
     /// Returns whether the row has the person's number, and one name abbreviates the other, as a PBX does.
     pub fn is_spelling_of(&self, person: &Person) -> bool {
         let [own, other] = [self.fields.name(), &person.name].map(name_words);
-        self.address == person.address && crate::pairs::are_spellings(&own, &other)
+        self.has_number() && self.address == person.address && crate::pairs::are_spellings(&own, &other)
     }
 
     pub fn has_same_mail(&self, person: &Person) -> bool {

@@ -21,7 +21,7 @@ const MAX_QUESTIONS: usize = 3;
 /// Each has a rare coincidence that the first years lack.
 const KEPT_YEARS: [usize; 9] = [690, 702, 1153, 2175, 2782, 3379, 6284, 9238, 9560];
 /// The same, with their habits.
-const KEPT_YEARS_WITH_HABITS: [usize; 3] = [186, 980, 3133];
+const KEPT_YEARS_WITH_HABITS: [usize; 5] = [186, 980, 3133, 3942, 4555];
 
 struct Year {
     company: Company,
