@@ -131,6 +131,7 @@ impl Office for ManagerOffice {
             integrations: integrations.clone(),
             issuer_health: Default::default(),
             failed_logins: Default::default(),
+            import_failures: Default::default(),
             pbx_client,
             pbx_links: self.pbx_links.clone(),
         });

@@ -29,6 +29,8 @@ pub struct OfficeApi {
     pub integrations: Integrations,
     pub issuer_health: Mutex<logins::IssuerHealth>,
     pub failed_logins: Mutex<logins::FailedLogins>,
+    /// Why the people of a domain do not follow its PBX. Only at the manager that imports them.
+    pub import_failures: Mutex<BTreeMap<String, String>>,
     pub pbx_client: PbxClient,
     pub pbx_links: PbxLinksService,
 }

@@ -159,6 +159,12 @@ fn check_combination(settings: &PbxSettings) -> Result<(), BadPbx> {
             "and `ami` exclude each other; keep the control link of your PBX",
         ));
     }
+    if !settings.domains.is_empty() && settings.delegated {
+        return Err(invalid(
+            "delegated",
+            "would let one tenant change the features of all `domains`; remove it",
+        ));
+    }
     // With either field, all tenants would get the states of one tenant's extensions.
     if !settings.domains.is_empty() && settings.host.is_some() {
         return Err(invalid(
@@ -296,6 +302,7 @@ mod tests {
             (json!({ "server": "a.test", "vouches": true }), "`vouches`"),
             (json!({ "server": "a.test", "proxies": ["edge.test"] }), "`proxies`"),
             (json!({ "server": "a.test", "domains": ["*"], "host": "b.test" }), "`host`"),
+            (json!({ "server": "a.test", "domains": ["*"], "delegated": true }), "`delegated`"),
             (json!({ "domains": ["*"], "ami": { "server": "a.test", "user": "u" } }), "`ami`"),
             (json!({ "upstream": true, "event_socket": { "server": "a.test" } }), "`server`"),
             (ami("server", json!("http://a.test")), "`ami.server`"),

@@ -79,11 +79,6 @@ impl PbxSettings {
         fields.into_iter().find(|(_, is_set)| *is_set).map(|(field, _)| field)
     }
 
-    /// A switch with several domains is never delegated: its features would change for the other tenants too.
-    pub fn is_delegated(&self) -> bool {
-        self.delegated && self.domains.is_empty()
-    }
-
     /// Returns the settings without the features, which the administrators of a delegated entry may change.
     pub(crate) fn without_features(mut self) -> PbxSettings {
         self.imports_people = false;

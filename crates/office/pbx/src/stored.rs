@@ -85,7 +85,7 @@ impl StoredPbx {
     /// Returns whether the operator has delegated this entry, and `sent` changes only its features. Such a change keeps the operator's
     /// passwords and addresses. A sent password always counts as another change, so the answer does not confirm a guessed password.
     pub fn is_delegated_change(&self, sent: &[u8]) -> bool {
-        if !self.by_operator || !self.settings.is_delegated() {
+        if !self.by_operator || !self.settings.delegated {
             return false;
         }
         let Ok(sent) = parse(sent) else { return false };

@@ -304,7 +304,7 @@ fn present_pbx(api: &OfficeApi, rights: &ConnectorRights, domain: &str) -> Resul
         return Err(refused(Code::FailedPrecondition, error, "correct its settings"));
     }
     let pbx = entries.pbx(domain).ok_or_else(|| no_pbx(domain))?;
-    if !rights.is_operator && pbx.guard.is_none() && !pbx.settings.is_delegated() {
+    if !rights.is_operator && pbx.guard.is_none() && !pbx.settings.delegated {
         return Err(of_operator("ask the operator to check it"));
     }
     Ok(pbx)
@@ -387,6 +387,10 @@ fn listed(api: &OfficeApi, domain: &str, entry: &Integration<LocatedPbx>, groups
         for (sum, link) in [&mut pbx.sip, &mut pbx.ami].into_iter().zip(&links_of_group(entry, health)) {
             sum.iter_mut().for_each(|sum| sum.add(link));
         }
+    }
+    if let Some(control) = pbx.ami.as_mut().filter(|control| control.error.is_empty()) {
+        let failures = api.import_failures.lock();
+        control.error = entry.domains().find_map(|domain| failures.get(domain)).cloned().unwrap_or_default();
     }
     let by_operator = stored.is_some_and(|stored| stored.by_operator());
     let revision =

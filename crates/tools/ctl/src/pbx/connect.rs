@@ -248,7 +248,7 @@ async fn delegate(
                 "administrators switch on calls and queues under Phone system; --delegate false forbids that",
             )?;
         }
-        Ok(_) => {}
+        Ok(_) => step_done(out, "page", "is locked; the features that are switched on stay on")?,
         Err(failure @ Failure::Refused { .. }) => warn(&format!("--delegate was not stored: {failure}")),
         Err(failure) => return Err(failure),
     }
