@@ -107,6 +107,12 @@ impl Row {
         self.has_same_name(person) && self.agrees_with(person)
     }
 
+    /// Returns whether the holder of the row's number is a desk, or has the new name that an answer has confirmed for the row's person.
+    pub fn may_absorb(&self, holder: &Person) -> bool {
+        let is_confirmed = self.answers.is_same && self.has_same_name(holder);
+        (is_desk(holder) || is_confirmed) && self.agrees_with(holder)
+    }
+
     /// Returns whether an earlier answer has given this row to the person.
     pub fn is_confirmed_as(&self, person: &Person) -> bool {
         !person.confirmed_rows.is_empty() && person.confirmed_rows.contains(&self.fingerprint())

@@ -67,7 +67,8 @@ fn all(editor: Editor<'_>, domain: &str) -> Vec<Row> {
     let domains = covered.iter().filter(|own| domain.is_empty() || *own == domain);
     let keepers = domains.flat_map(|domain| editor.tenancy.catalogue.with_waiting_row(domain, None));
     let mut rows: Vec<_> = keepers.filter_map(|keeper| restored(editor, keeper)).collect();
-    rows.sort_by(|one, other| one.address.cmp(&other.address));
+    // A row without a number is about the holder of the address, for whom the other row may only wait.
+    rows.sort_by(|one, other| (&one.address, one.has_number()).cmp(&(&other.address, other.has_number())));
     rows.dedup_by(|one, other| one.address == other.address);
     let mut people = BTreeSet::new();
     rows.retain(|row| {

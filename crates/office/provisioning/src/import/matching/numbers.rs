@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use catalogue::BadChange;
 use catalogue::BadChangeKind::Conflict;
 use catalogue::succession::{
-    UNNAMED, address_without_number, has_left, has_number, is_desk, is_name_of_person, named_by,
+    UNNAMED, address_without_number, has_left, has_number, is_name_of_person, named_by,
 };
 use proto::v1::{Person, SourceKind};
 
@@ -27,7 +27,7 @@ enum Handover {
 /// What is known about a row and the holder of its address.
 #[derive(Clone, Copy, PartialEq)]
 enum Relation {
-    /// The holder is a desk, to which the row's person moves.
+    /// The holder is a desk to which the row's person moves, or the entry that the PBX has added for that person.
     Desk,
     Unknown,
     /// Id and name differ, or an earlier answer has told the row from this holder.
@@ -151,9 +151,7 @@ impl Matcher<'_> {
             return Relation::Others;
         }
         match row.matched.as_ref().and_then(|matched| self.holder(&matched.address)) {
-            Some(_) if is_desk(holder) && !self.has_access(holder) && row.agrees_with(holder) => {
-                Relation::Desk
-            }
+            Some(_) if row.may_absorb(holder) && !self.has_access(holder) => Relation::Desk,
             Some(mover) if !may_be_double(row, &mover, holder) => Relation::Others,
             Some(mover) if mover.confirmed_rows.contains(&row.fingerprint_beside(holder)) => {
                 Relation::ProbablyOthers

@@ -21,7 +21,7 @@ const MAX_QUESTIONS: usize = 3;
 /// Each has a rare coincidence that the first years lack.
 const KEPT_YEARS: [usize; 9] = [690, 702, 1153, 2175, 2782, 3379, 6284, 9238, 9560];
 /// The same, with their habits.
-const KEPT_YEARS_WITH_HABITS: [usize; 5] = [186, 980, 3133, 3942, 4555];
+const KEPT_YEARS_WITH_HABITS: [usize; 7] = [186, 980, 3133, 3942, 4555, 5703, 6565];
 
 struct Year {
     company: Company,
@@ -34,8 +34,7 @@ struct Year {
     /// What the provider has last sent for each `id`.
     users: BTreeMap<u64, ScimUser>,
     questions: usize,
-    /// The marriages that have changed only the name of a person with a role or a log-in.
-    renames_with_access: usize,
+    marriages: usize,
     /// A source has not told two namesakes apart, so the entries do not show any more who is who.
     is_confused: bool,
     trace: Vec<String>,
@@ -90,7 +89,7 @@ impl Year {
             owners: BTreeMap::new(),
             users: BTreeMap::new(),
             questions: 0,
-            renames_with_access: 0,
+            marriages: 0,
             is_confused: false,
         }
     }
@@ -120,8 +119,7 @@ impl Year {
             }
         }
         if is_ordinary && self.has_ids() {
-            let marriages = self.company.new_mails + self.renames_with_access;
-            let doubtful = if self.sources.contains(&Source::FileWithIds) { marriages } else { 0 };
+            let doubtful = if self.sources.contains(&Source::FileWithIds) { self.marriages } else { 0 };
             assert!(self.questions <= MAX_QUESTIONS + doubtful, "{} questions", self.questions);
         }
         self.company.begin_month();
@@ -136,7 +134,6 @@ impl Year {
 
     /// Returns whether an employee fits the event.
     fn happen(&mut self, month: u32, event: Event) -> bool {
-        let new_mails = self.company.new_mails;
         let Some(one) = self.company.apply(event).cloned() else { return false };
         self.trace.push(format!(
             "month {month}: {event:?} {} {} {} {:?}",
@@ -145,13 +142,7 @@ impl Year {
             one.nickname,
             one.number
         ));
-        let changes_only_name = event == Event::Marries && self.company.new_mails == new_mails;
-        let mut people = self.tenancy.catalogue.people();
-        if changes_only_name
-            && people.any(|person| person.department == one.key && has_role_or_login(&person))
-        {
-            self.renames_with_access += 1;
-        }
+        self.marriages += usize::from(event == Event::Marries);
         true
     }
 

@@ -70,8 +70,6 @@ pub struct Company {
     pub employees: Vec<Employee>,
     pub habits: Habits,
     pub rng: TestRng,
-    /// The marriages that have changed a mail address.
-    pub new_mails: usize,
     family_names: usize,
     /// The employees who have had an event in this month.
     busy: Vec<usize>,
@@ -127,8 +125,7 @@ impl Employee {
 
 impl Company {
     pub fn new(rng: TestRng, habits: Habits) -> Company {
-        let mut company =
-            Company { employees: Vec::new(), habits, rng, new_mails: 0, family_names: 0, busy: Vec::new() };
+        let mut company = Company { employees: Vec::new(), habits, rng, family_names: 0, busy: Vec::new() };
         for _ in 0..FOUNDERS {
             company.apply(Event::Joins);
         }
@@ -272,7 +269,6 @@ impl Company {
         let employee = &mut self.employees[place];
         if changes_mail {
             employee.nickname = family_name.to_lowercase();
-            self.new_mails += 1;
         }
         employee.family_name = family_name;
         let is_hidden = self.habits.shortens_names && employee.may_lack_number();
