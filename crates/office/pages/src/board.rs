@@ -148,7 +148,7 @@ impl Board {
         })
     }
 
-    /// Reads which PBXs are down. Returns the places to show anew: all visible places after a change, and otherwise none.
+    /// Reads which PBXs are down. Returns the places to show again: all visible places after a change, and otherwise none.
     async fn check_pbxs(&mut self, pages: &Pages, max_age: Duration) -> Vec<usize> {
         let down_domains = pages.pbx_outages.among(&pages.service, &self.pbx_domains, max_age).await;
         if down_domains == self.down_domains {

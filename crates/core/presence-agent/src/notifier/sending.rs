@@ -45,7 +45,8 @@ impl Notifier {
     /// the queue waits. Returns early when a question to billing is open, so that the caller can apply a cached answer
     /// before the next NOTIFY.
     pub fn send_queued(&mut self, cx: &mut Context<'_>) {
-        let (shard, now) = (cx.shard, cx.now.monotonic);
+        let shard = cx.shard;
+        let now = cx.now.monotonic;
         let domain_of = |id| shard.subscription(id).map_or(0, |subscription| hash_of_domain(subscription));
         while !cx.outbox.has_questions() {
             if let Some((id, user)) = self.peers.next_changed() {

@@ -22,7 +22,7 @@ struct PeoplePage<'a> {
     search: &'a str,
     department: &'a str,
     departments: Vec<v1::Department>,
-    /// Only phones that register through Vedette are known, so an empty column would suggest that nobody has a phone.
+    /// Only phones that register through Vedette are known, so an empty column would suggest that no person has a phone.
     shows_phones: bool,
     people: Vec<ManagedPerson>,
     /// The same extension may be in several domains.

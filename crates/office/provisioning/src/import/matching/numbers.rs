@@ -30,7 +30,7 @@ enum Relation {
     /// The holder is a desk to which the row's person moves, or the entry that the PBX has added for that person.
     Desk,
     Unknown,
-    /// Id and name differ, or an earlier answer has told the row from this holder.
+    /// Id and name differ, or an earlier answer says that the row is not this holder.
     ProbablyOthers,
     /// Each has a row or a number.
     Others,
