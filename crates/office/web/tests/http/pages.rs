@@ -209,6 +209,19 @@ async fn a_status_set_in_the_page_reaches_the_manager() {
 }
 
 #[tokio::test]
+async fn the_own_form_without_a_status_saves_only_the_note() {
+    let (manager, api) = Api::with_manager().await;
+    let mut browser = Browser::new(&api);
+    browser.log_in(PASSWORD).await;
+
+    let saved = browser.send("/me", "/me/status", &[("status", ""), ("note", "Lunch"), ("for", "0")]).await;
+
+    assert_eq!(location(&saved), "/me?done=note");
+    let changes = manager.changes().await;
+    assert!(matches!(&changes[..], [only] if only.starts_with("alice portal:note")), "{changes:?}");
+}
+
+#[tokio::test]
 async fn a_form_without_the_token_of_the_session_changes_nothing() {
     let (manager, api) = Api::with_manager().await;
     let (mut browser, mut other) = (Browser::new(&api), Browser::new(&api));
