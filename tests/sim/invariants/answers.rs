@@ -1,7 +1,7 @@
 //! A 2xx means that the change is in the log, a 503 that it is not. Every request gets a final response, and a repeat gets
 //! the same one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use presence::repeat::IdempotencyKey;
 use presence_agent::DialogTags;
@@ -21,6 +21,8 @@ pub struct Answers {
     by_key: BTreeMap<IdempotencyKey, (String, u32)>,
     /// The last CSeq of each Call-ID.
     latest: BTreeMap<String, u32>,
+    /// The Call-IDs that a restored backup lacks. A late copy of the first request may create such a dialog again, after a true 481.
+    lost: BTreeSet<String>,
 }
 
 pub struct Request {
@@ -67,8 +69,14 @@ impl Answers {
         self.requests.values_mut().for_each(|request| request.has_lost_dispatcher = true);
     }
 
-    pub fn follow_restore(&mut self) {
+    pub fn follow_restore(&mut self, groups: &[Group]) {
         self.requests.values_mut().for_each(|request| request.is_undone = true);
+        self.lost = self.latest.keys().cloned().collect();
+        for group in groups {
+            for (_, subscription) in group.committed.shard().subscriptions() {
+                self.lost.remove(subscription.dialog.call_id());
+            }
+        }
     }
 
     /// Checks a 503 that a dispatcher sends to a phone.
@@ -141,7 +149,7 @@ impl Answers {
                     format!("{first:?} and {received:?} to {:?}", request.draft),
                 )
             }
-            _ if status == 481 && request.draft.to.contains(";tag=") => {
+            _ if status == 481 && request.draft.to.contains(";tag=") && !self.lost.contains(&name.0) => {
                 groups.iter().try_for_each(|group| self.check_subscription_ended(&name, &group.committed))
             }
             _ if ![200, 401, 403, 412, 480, 481, 500, 503].contains(&status) => Rule::AnswerIsTrue

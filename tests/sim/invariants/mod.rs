@@ -211,7 +211,7 @@ impl Invariants {
 
     /// Forgets what a restore has undone. `groups` have the restored state.
     pub fn follow_restore(&mut self, groups: &[Group]) {
-        self.answers.follow_restore();
+        self.answers.follow_restore(groups);
         for (number, group) in groups.iter().enumerate() {
             self.of_group(number).publications.follow_restore(&group.committed);
         }
