@@ -30,7 +30,7 @@ WIDTH, MAX_BYTES = 1200, 120_000
 PATIENCE = 60  # the longest time for the start of a program and for a page, in s
 # The file, the account (none for the operator's token), the page, and the height.
 PICTURES = [
-    ("reception", "reception", "/reception", 675),
+    ("reception", "reception", "/reception", 520),
     ("my-status", "alice", "/me", 700),
     ("administrator", "admin", "/admin", 590),
     ("operator", None, f"/operator/customers?name={DOMAIN}", 680),
