@@ -39,6 +39,7 @@ pub struct Office {
     /// The id of the owner's session.
     session: OnceLock<String>,
     scim_user: OnceLock<String>,
+    desk: OnceLock<String>,
     /// Declared before the folder, so that the server ends before its files are removed.
     server: Server,
     folder: TempDir,
@@ -83,6 +84,7 @@ impl Office {
             stored_tokens,
             session,
             scim_user: OnceLock::new(),
+            desk: OnceLock::new(),
             server,
             folder,
         }
@@ -120,6 +122,11 @@ let token = json!({ "name": format!("{reader:?}"), "role": role, "scope": scope,
     /// Returns the id of a user of SCIM; an empty text before [`Self::store_state`].
     pub fn scim_user(&self) -> &str {
         self.scim_user.get().map_or("", String::as_str)
+    }
+
+    /// Returns the id of the desk 908; an empty text before [`Self::store_state`].
+    pub fn desk(&self) -> &str {
+        self.desk.get().map_or("", String::as_str)
     }
 
     /// Stores what must exist before the readers subscribe: the rules, the lists, the past, the connectors, and the PBX.
@@ -309,6 +316,9 @@ let token = json!({ "name": format!("{reader:?}"), "role": role, "scope": scope,
         let user = json!({ "userName": "synced", "externalId": "marker-mail" }).to_string();
         let created = self.accepted(Reader::TenantsToken, &Request::new("POST", "/scim/v2/Users", &user));
         self.scim_user.get_or_init(|| between(&created.body, "\"id\":\"", "\"").to_owned());
+        self.write("POST", "/v1/people", json!({ "address": "908@vedette.test" }));
+        let desk = self.get("/v1/people/908@vedette.test");
+        self.desk.get_or_init(|| between(&desk, "\"id\":\"", "\"").to_owned());
         self.session.get_or_init(|| {
             between(&self.get(&format!("/v1/people/{OWNER}/sessions")), "\"id\":\"", "\"").to_owned()
         });

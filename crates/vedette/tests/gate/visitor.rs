@@ -206,6 +206,7 @@ impl<'o> Visitor<'o> {
         text.replace("{web}", &self.office.web.to_string())
             .replace("{pbx}", &self.office.pbx_port().to_string())
             .replace("SESSION", self.office.session())
+            .replace("DESK_ID", self.office.desk())
             .replace("SCIM_USER", self.office.scim_user())
     }
 }
