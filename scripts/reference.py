@@ -182,7 +182,7 @@ def read_metrics() -> list[Metric]:
 def check_metrics_exist(text: str, metrics: list[Metric]) -> None:
     unknown = set(re.findall(r"\bvedette_\w+", text)) - {metric.name for metric in metrics}
     if unknown:
-        fail(f"limits name metrics that no metric_list! declares: {', '.join(sorted(unknown))}; correct the row, docs/limits.md or crates/vedette/DESIGN.md")
+        fail(f"limits name metrics that no metric_list! declares: {', '.join(sorted(unknown))}; correct the row or the table of limits")
 
 
 def metrics_page(metrics: list[Metric]) -> Iterator[str]:

@@ -26,7 +26,7 @@ KNOWN = [
     Difference("freeswitch", "logs", "buddy 10[34]", "offline/available|available/offline", "FreeSWITCH notifies registrations late"),
     Difference("freeswitch", "holds", "102", "held/blinking", "FreeSWITCH reports a held call as ringing"),
     Difference("freeswitch.*link", "disturb is on", "^(lamp|listed) 103$", "lit/dark", "FusionPBX's feature code lights only dnd+103"),
-    Difference("freeswitch.*link", "disturb is on", "^buddy 103$", "(offline|busy)/available", "FreeSWITCH's presence lacks do not disturb"),
+    Difference("freeswitch.*link", "disturb is on", "^buddy 103$", "(offline|busy)/available", "FreeSWITCH publishes no do not disturb"),
     Difference("freepbx.*link", "holds", "102", "held/lit", "Asterisk marks only the party that is put on hold"),
     Difference("freepbx.*link", "disturb is on", "buddy 103", "offline/busy", "AMI reports do not disturb, whose presence is closed"),
     Difference("freepbx", "PBX has restarted", "buddy 10[123]", "available/offline", "Asterisk has not tested the phone again yet"),
