@@ -21,7 +21,8 @@ pub(super) fn findings(ami: &AmiSettings, found: &AmiFeatures) -> Vec<CheckFindi
         let originate = [("Originate", "originate")];
         let context = &calls.context;
         let of_context = of_dialplan(found.has_context, &format!("the context {context}"));
-        let outcome = forbidden_slot(calls, found).filter(|_| of_context.0 == CheckVerdict::Works);
+        let flaw = wrong_channel(calls, found).or_else(|| forbidden_slot(calls, found));
+        let outcome = flaw.filter(|_| of_context.0 == CheckVerdict::Works);
         add("ami.calls", &originate, outcome.unwrap_or(of_context));
         if let Some(prefix) = &calls.pickup {
             add(
@@ -79,6 +80,15 @@ fn missing_rights(found: &AmiFeatures, needs: &[(&str, &str)]) -> Option<Outcome
     )))
 }
 
+/// Only a warning, because an extension's phone may exist without being in a hint.
+fn wrong_channel(calls: &Calls, found: &AmiFeatures) -> Option<Outcome> {
+    let phone = found.phone_of_other_form.as_ref()?;
+    let channel = &calls.channel;
+    Some(warning(format!(
+        "the caller's phone {channel} is in no hint of the PBX, whose phones have names such as {phone}; correct `channel`"
+    )))
+}
+
 /// A parked call is taken by a call to its slot.
 fn forbidden_slot(calls: &Calls, found: &AmiFeatures) -> Option<Outcome> {
     let allowed = allowed("ami.calls.allowed", &calls.allowed).ok()?;
@@ -115,6 +125,26 @@ mod tests {
 
             assert_eq!(findings(&serde_json::from_value(ami).unwrap(), &found)[0].verdict, expected);
         }
+    }
+
+    #[test]
+    fn a_wrong_channel_is_named_with_a_phone_of_the_pbx() {
+        let calls = json!({ "context": "phones", "allowed": ["_1XX"], "channel": "SIP/{user}" });
+        let ami = json!({ "server": "a.test", "user": "u", "calls": calls });
+        let found = AmiFeatures {
+            allowed_actions: Some(vec!["Originate"]),
+            phone_of_other_form: Some("PJSIP/101".into()),
+            ..AmiFeatures::default()
+        };
+
+        let finding = findings(&serde_json::from_value(ami).unwrap(), &found).remove(0);
+
+        assert_eq!((finding.part, finding.verdict), ("ami.calls", Warning));
+        assert!(
+            finding.text.contains(" SIP/{user}") && finding.text.contains("PJSIP/101"),
+            "{}",
+            finding.text
+        );
     }
 
     #[test]

@@ -54,6 +54,8 @@ pub struct AmiFeatures {
     /// Whether the dialplan has the context of calls, and in that context the prefix of pickup.
     pub has_context: Option<bool>,
     pub has_pickup: Option<bool>,
+    /// A phone of the PBX, if the channel of calls names the phone of no extension.
+    pub phone_of_other_form: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -154,6 +156,7 @@ impl AmiListing {
             (Step::Hints, "ExtensionStateListComplete", _) => {
                 self.choose_people();
                 if self.reads_features {
+                    self.listed.features.phone_of_other_form = self.phone_of_other_form();
                     self.ask(Step::Rights, Action::new("ListCommands"));
                     return Ok(false);
                 }
@@ -285,6 +288,20 @@ impl AmiListing {
                 self.dropped
             ));
         }
+    }
+
+    /// Compares the channel of calls with the phones in the hints. A test call would ring a phone.
+    fn phone_of_other_form(&self) -> Option<String> {
+        let template = &self.settings.calls.as_ref()?.channel;
+        for (extension, phones) in &self.phones {
+            let channel = template.of(extension);
+            // A channel into the dialplan or through a trunk reaches its phone in a way that no hint shows.
+            let is_indirect = !is_phone(&channel) || channel.contains('@');
+            if is_indirect || phones.iter().any(|phone| phone.eq_ignore_ascii_case(&channel)) {
+                return None;
+            }
+        }
+        self.phones.values().flatten().next().cloned()
     }
 
     /// Returns whether no name is left.
@@ -423,15 +440,7 @@ mod tests {
 
     #[test]
     fn the_features_are_read_from_the_hints_the_rights_and_the_dialplan() {
-        let calls = CallSettings {
-            allowed: Numbers::default(),
-            per_minute: 1,
-            channel: NameTemplate::parse("PJSIP/{user}").unwrap(),
-            context: "phones".into(),
-            pickup: Some("**".into()),
-        };
-        let mut listing = AmiListing::new(Arc::new(AmiSessionSettings { calls: Some(calls), ..settings() }))
-            .with_features();
+        let mut listing = listing_of_features("PJSIP/{user}");
         let hints = "Event: ExtensionStatus\r\nExten: 101\r\nHint: PJSIP/101&Custom:DND101\r\n\r\n\
             Event: ExtensionStatus\r\nExten: 70\r\nHint: park:71@parked&park:72@parked\r\n\r\n\
             Event: ExtensionStatus\r\nExten: 71\r\nHint: park:71@parked\r\n\r\n\
@@ -456,8 +465,50 @@ mod tests {
             allowed_actions: Some(vec!["Originate"]),
             has_context: Some(true),
             has_pickup: Some(false),
+            phone_of_other_form: None,
         };
         assert_eq!(listed.features, expected);
+    }
+
+    #[test]
+    fn a_channel_that_names_the_phone_of_no_extension_is_noticed() {
+        let received = [
+            "Asterisk Call Manager/9.0.0\r\n",
+            "Response: Success\r\nChallenge: 1\r\n\r\n",
+            "Response: Success\r\n\r\n",
+            "Event: ExtensionStatus\r\nExten: 101\r\nHint: PJSIP/anna\r\n\r\n",
+            "Event: ExtensionStatus\r\nExten: 102\r\nHint: PJSIP/102\r\n\r\n",
+            "Event: ExtensionStateListComplete\r\n\r\n",
+            "Response: Success\r\nPing: a\r\n\r\n",
+            "Response: Success\r\nValue: 1\r\n\r\n",
+        ];
+        for (channel, expected) in [
+            ("SIP/{user}", Some("PJSIP/anna")),
+            ("PJSIP/desk{user}", Some("PJSIP/anna")),
+            ("pjsip/{user}", None),
+            ("Local/{user}@phones", None),
+            ("PJSIP/{user}@proxy", None),
+        ] {
+            let mut listing = listing_of_features(channel);
+
+            for text in received {
+                assert_eq!(listing.handle_bytes(text.as_bytes()), Ok(None));
+            }
+            let listed = listing.handle_bytes(b"Response: Success\r\nValue: 1\r\n\r\n").unwrap().unwrap();
+
+            assert_eq!(listed.features.phone_of_other_form.as_deref(), expected, "{channel}");
+        }
+    }
+
+    fn listing_of_features(channel: &str) -> AmiListing {
+        let calls = CallSettings {
+            allowed: Numbers::default(),
+            per_minute: 1,
+            channel: NameTemplate::parse(channel).unwrap(),
+            context: "phones".into(),
+            pickup: Some("**".into()),
+        };
+        AmiListing::new(Arc::new(AmiSessionSettings { calls: Some(calls), ..settings() })).with_features()
     }
 
     fn settings() -> AmiSessionSettings {
