@@ -23,6 +23,7 @@ fn one_command_gives_the_people_their_states_and_an_invitation_and_can_be_repeat
     {
         assert!(first.contains(text), "{text}: {first}");
     }
+    assert!(!first.contains("stay among yours"), "{first}");
     assert!(second.contains("0 added, 0 changed, 2 unchanged") && !second.contains("is added"), "{second}");
     assert_eq!(json(&server, &["people", "show", "101@acme.test"])["role"], "administrator");
     assert_eq!(json(&server, &["people", "show", "101@acme.test"])["name"], "Anna Berg");
@@ -32,6 +33,16 @@ fn one_command_gives_the_people_their_states_and_an_invitation_and_can_be_repeat
     until("the demo has ended", || {
         json(&server, &["people", "show", "admin@vedette.test"])["blocked"] == true
     });
+}
+
+#[test]
+fn in_the_domain_of_the_demo_the_command_says_that_its_people_stay() {
+    let server = VEDETTE.up(&["--managers", "1", "--domain", "acme.test"]);
+
+    let output = connect(&server, &start_switch(DIRECTORY), "secret", "101").unwrap();
+
+    assert!(output.contains("such as alice@acme.test, stay among yours"), "{output}");
+    assert_eq!(json(&server, &["people", "show", "711@acme.test"])["name"], "Anna Müller");
 }
 
 #[test]

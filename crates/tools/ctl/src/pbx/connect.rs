@@ -101,6 +101,13 @@ pub async fn run(client: &Client, args: Connect, out: &mut Output<'_>) -> Result
     if pbxs.is_empty() {
         step_done(out, "demo", "any demo accounts have ended, because their passwords are public")?;
     }
+    // Erasing is for good, and the operator may have given the demo's entries to real people, so the command only names them.
+    if has_demo_people(client, &domain).await {
+        let text = format!(
+            "its people, such as alice@{domain}, stay among yours; remove each with `vedette ctl people erase`"
+        );
+        step_done(out, "demo", &text)?;
+    }
     let pbx = wait_for_states(client, entry).await?;
     step_done(out, "states", "follow the PBX")?;
     let imported = import(client, &domain).await?;
@@ -264,6 +271,12 @@ async fn check_users(client: &Client, domain: &str) -> Result<(), Failure> {
         )));
     }
     Ok(())
+}
+
+/// Looks for the first person of the demo company, whom `vedette up` gives to each domain of a demo.
+async fn has_demo_people(client: &Client, domain: &str) -> bool {
+    let address = format!("alice@{domain}");
+    client.call(routes::PERSON.at([&address])).await.is_ok_and(|person| person.name == "Alice Archer")
 }
 
 /// Returns the entry when its link has listed the states, so that the page has them when the command ends.
