@@ -169,14 +169,20 @@ function neighbour(tile, [along, across, sign]) {
   return measured.sort(([one], [other]) => one - other)[0]?.[1];
 }
 
+// A tile may have no room for all of its text, so an attribute of the tile around `element` gets the whole text.
+function offerWholeText(element, attribute) {
+  const tile = element?.closest("#found .person");
+  const parts = tile ? all(".name, .note, .label, .since, :is(.agent, .forwarded):not([hidden]), .department", tile) : [];
+  tile?.setAttribute(attribute, parts.map((part) => part.textContent.trim()).filter(Boolean).join(" · "));
+}
+
 if (finder) {
   const words = finder.elements.search;
-  // A tile may have no room for all of its text.
-  found.addEventListener("pointerover", ({ target }) => {
-    const tile = target.closest(".person");
-    const parts = tile ? all(".name, .note, .label, .since, :is(.agent, .forwarded):not([hidden])", tile) : [];
-    tile?.setAttribute("title", parts.map((part) => part.textContent).filter(Boolean).join(" · "));
-  });
+  found.addEventListener("pointerover", ({ target }) => offerWholeText(target, "title"));
+  const offerFocused = () => offerWholeText(document.activeElement, "data-whole");
+  found.addEventListener("focusin", offerFocused);
+  // The focus may rest on a tile while its status changes.
+  new MutationObserver(offerFocused).observe(found, { childList: true, subtree: true });
   document.addEventListener("change", offerSeveral);
   offerSeveral();
   setInterval(showWaits, 1_000);

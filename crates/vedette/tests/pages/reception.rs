@@ -162,6 +162,33 @@ fn forty_people_show_notes_and_queues_on_a_laptop_without_scrolling_and_whole_on
 }
 
 #[test]
+fn the_focused_tile_shows_a_cut_note_and_queue_in_full_and_no_tile_moves() {
+    let note = "Bis Donnerstag auf der Messe in Hannover, Vertretung durch Frau Hohenlohe-Schillingsfürst";
+    let agent = "Pausiert: Nachbearbeitung der Kundengespräche vom Vormittag";
+    let places = "all('.person', found).map((tile) => tile.offsetTop + ' ' + tile.offsetHeight).join()";
+    let Some(mut site) = Site::with_people("reception") else { return };
+    site.grow_to(40);
+    site.log_in_at("/me");
+    site.open_full_tiles(LAPTOP, 40);
+    let before = site.browser.evaluate(places);
+
+    site.browser.tab_to("Search");
+    site.browser.press("ArrowDown");
+    site.browser.waits_until("document.activeElement.matches('#found .person')");
+    site.browser.evaluate(&format!(
+        "receive(JSON.stringify([{{ ...followed.get(document.activeElement.dataset.who), note: '{note}', agent: '{agent}' }}]))"
+    ));
+
+    site.browser.waits_until(&format!("/{note}.*{agent}/.test(document.activeElement.dataset.whole)"));
+    assert_eq!(
+        site.browser.evaluate("getComputedStyle(document.activeElement, '::after').position"),
+        "fixed"
+    );
+    assert_eq!(site.browser.evaluate(places), before);
+    site.ends();
+}
+
+#[test]
 fn two_hundred_people_stay_readable_and_a_small_wallboard_turns_its_pages() {
     let Some(mut site) = Site::with_people("reception") else { return };
     site.grow_to(200);
