@@ -84,15 +84,39 @@ fn the_command_uses_the_entry_that_serves_the_domain_and_needs_no_sip_address() 
 #[test]
 fn the_people_follow_a_pbx_without_an_import() {
     let server = VEDETTE.up(&["--managers", "1"]);
-    let link = serde_json::json!({ "server": start_switch(DIRECTORY), "password": "secret" });
-    let file = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(&file, serde_json::json!({ "imports_people": true, "event_socket": link }).to_string())
-        .unwrap();
     server.ctl(&["tenant", "set", "acme", "--domains", "acme.test"]);
 
-    server.ctl(&["pbx", "acme.test", "--set", file.path().to_str().unwrap()]);
+    follow_switch(&server, &[]);
 
     until("102 is a person", || server.try_ctl(&["people", "show", "102@acme.test"]).is_ok());
+}
+
+#[test]
+fn every_tenant_of_a_shared_switch_follows_it() {
+    let server = VEDETTE.up(&["--managers", "1"]);
+    server.ctl(&["tenant", "set", "acme", "--domains", "acme.test"]);
+    server.ctl(&["tenant", "set", "umbrella", "--domains", "umbrella.test"]);
+
+    follow_switch(&server, &["*"]);
+
+    for address in ["102@acme.test", "201@umbrella.test"] {
+        until(address, || server.try_ctl(&["people", "show", address]).is_ok());
+    }
+    assert!(server.try_ctl(&["people", "show", "102@umbrella.test"]).is_err());
+}
+
+#[test]
+fn a_failed_automatic_import_shows_in_the_state_of_the_pbx() {
+    let server = VEDETTE.up(&["--managers", "1"]);
+    server.ctl(&["tenant", "set", "acme", "--domains", "acme.test", "--max-people", "1"]);
+
+    follow_switch(&server, &[]);
+
+    until("the link names the failure", || {
+        let entry = server.ctl(&["pbx", "acme.test", "--json"]);
+        entry.contains("the people of acme.test were not imported: ")
+    });
+    assert!(server.try_ctl(&["people", "show", "102@acme.test"]).is_err());
 }
 
 #[test]
@@ -120,6 +144,18 @@ fn the_domain_that_is_named_after_the_switch_goes_only_to_one_tenant_whose_domai
     assert_eq!(["acme.test", "globex.test", "initech.test"].map(has_150), [false, true, false]);
 }
 
+/// Stores an entry of acme.test whose people follow a new switch. `domains` are the other domains of the entry.
+fn follow_switch(server: &Server, domains: &[&str]) {
+    let link = serde_json::json!({ "server": start_switch(DIRECTORY), "password": "secret" });
+    let mut settings = serde_json::json!({ "imports_people": true, "event_socket": link });
+    if !domains.is_empty() {
+        settings["domains"] = serde_json::json!(domains);
+    }
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, settings.to_string()).unwrap();
+    server.ctl(&["pbx", "acme.test", "--set", file.path().to_str().unwrap()]);
+}
+
 fn connect(server: &Server, switch: &str, password: &str, admin: &str) -> Result<String, String> {
     connect_domain(server, "acme.test", switch, password, admin)
 }
@@ -142,8 +178,8 @@ fn json(server: &Server, command: &[&str]) -> Value {
     serde_json::from_str(&server.ctl(&[command, &["--json"]].concat())).unwrap()
 }
 
-/// Returns the address of an event socket at which the phone of 101 is registered. The switch has the domain acme.test, and a domain with
-/// the user 150 that is named after its address.
+/// Returns the address of an event socket at which the phone of 101 is registered. The switch has the domains acme.test and
+/// umbrella.test, and a domain with the user 150 that is named after its address.
 fn start_switch(directory: &'static str) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
@@ -171,8 +207,9 @@ fn answer_commands(mut socket: &TcpStream, directory: &str) -> std::io::Result<(
             "sofia status" => "internal\tprofile\tsip:mod_sofia@127.0.0.1\n",
             "sofia status profile internal reg" => "User:\t101@acme.test\n",
             "list_users domain acme.test" => directory,
+            "list_users domain umbrella.test" => "201|default|umbrella.test|default|||Uma Roth|201\n",
             "list_users domain 127.0.0.1" => "150|default|127.0.0.1|default\n",
-            "domain_exists acme.test" => "true",
+            "domain_exists acme.test" | "domain_exists umbrella.test" => "true",
             "domain_exists globex.test" | "domain_exists initech.test" => "false",
             _ => "+OK\n",
         };
