@@ -160,6 +160,8 @@ pub(super) enum Wait {
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Skip {
     NoNumber,
+    /// The row has no number, and a name that several rows or people have.
+    Namesake,
     /// Another person has the number, and the row has only a name that is not unique.
     Ambiguous,
     /// The person has left according to a source that counts more.

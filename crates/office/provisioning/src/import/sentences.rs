@@ -85,6 +85,7 @@ pub(super) fn wait(wait: &Wait, mover: &str) -> Option<String> {
 pub(super) fn skip(skip: &Skip) -> String {
     match skip {
         Skip::NoNumber => "it has no number of its own, and no person has its id, mail address or name".to_owned(),
+        Skip::Namesake => "it has no number of its own, and the name is not unique; add the person's number".to_owned(),
         Skip::HasLeft => "this person has left according to another source; if that is wrong, import the row with the answer \"same\" or \"different\"".to_owned(),
         Skip::Ambiguous => "another source gives this number to a colleague, and the name is not unique; add a mail address or an id".to_owned(),
         Skip::Outdated => "its person has been changed or erased since".to_owned(),

@@ -71,6 +71,17 @@ fn a_row_waits_if_it_contradicts_the_person() {
 }
 
 #[test]
+fn a_skipped_row_without_a_number_says_whether_a_person_has_its_name() {
+    let tenancy = import(&empty(), &["101,Anna Berg,home"]);
+
+    let plan = preview(&tenancy, &[",Anna Berg,berg1", ",Anna Berg,berg2", ",Tom Falk,falk"]);
+
+    assert_eq!(actions(&plan), ["skipped"; 3]);
+    let has_namesake = plan.rows.iter().map(|row| row.detail.contains("the name is not unique"));
+    assert_eq!(Vec::from_iter(has_namesake), [true, true, false]);
+}
+
+#[test]
 fn a_staff_number_and_a_shared_word_pass_no_entry_on() {
     let user = import(&empty(), &["101,Anna Berg,berg,17"]);
 
