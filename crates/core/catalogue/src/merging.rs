@@ -49,7 +49,7 @@ impl Editor<'_> {
         }
         if scim_id(&moving).is_some() && scim_id(&staying).is_some() {
             return Err(Conflict.because(
-                "the identity provider has a user for each of the two entries",
+                "the user directory has a user for each of the two entries",
                 "if they are really one person, delete one of these users there first",
             ));
         }

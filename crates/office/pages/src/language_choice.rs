@@ -24,7 +24,13 @@ const COOKIE_LIFETIME: u64 = 400 * 86_400;
 /// The entries of Accept-Language that are read.
 const MAX_ACCEPTED: usize = 32;
 /// These pages and those below them are not translated.
-const ENGLISH_PAGES: [&str; 2] = ["/admin", "/operator"];
+const ENGLISH_PAGES: [&str; 5] = [
+    "/operator/overview",
+    "/operator/cluster",
+    "/operator/customers",
+    "/operator/subscriptions",
+    "/operator/why",
+];
 
 pub(super) fn routes() -> Router<Arc<Pages>> {
     Router::new().route("/language", post(choose))
@@ -32,10 +38,15 @@ pub(super) fn routes() -> Router<Arc<Pages>> {
 
 /// Handles a request in its language.
 pub async fn select(State(offered): State<Languages>, request: Request, next: Next) -> Response {
-    if ENGLISH_PAGES.iter().any(|page| is_within(request.uri().path(), page)) {
+    let path = request.uri().path();
+    if ENGLISH_PAGES.iter().any(|page| is_within(path, page)) {
         return next.run(request).await;
     }
-    of_request(&offered, &request).during(next.run(request)).await
+    let mut language = of_request(&offered, &request);
+    if is_within(path, "/admin") || is_within(path, "/operator") {
+        language = language.for_administrators();
+    }
+    language.during(next.run(request)).await
 }
 
 /// Stores a choice in the browser. The form has no token, because the guest of an open wallboard has no session.

@@ -35,6 +35,7 @@ use super::visitor::{
 };
 use super::{Pages, Shared, menu};
 
+pub(super) use account::method_of;
 pub(super) use provider::{CALLBACK, ISSUERS_AGE};
 
 /// Seconds by which the clocks of instances may differ.

@@ -19,7 +19,7 @@ struct Section {
     /// The id of its text.
     label: &'static str,
     audience: Audience,
-    /// The path and the tab of each page. A page without a label has no tab.
+    /// The path of each page, and the id of its tab's text. A page without an id has no tab.
     pages: &'static [(&'static str, &'static str)],
 }
 
@@ -47,10 +47,10 @@ const SECTIONS: &[Section] = &[
         label: "menu-people",
         audience: Audience::AdministratorsAndOperators,
         pages: &[
-            ("/admin", "Directory"),
-            ("/admin/import", "Import"),
-            ("/admin/invitations", "Invitations"),
-            ("/admin/chart", "Day and week"),
+            ("/admin", "admin-tab-directory"),
+            ("/admin/import", "admin-tab-import"),
+            ("/admin/invitations", "admin-tab-invitations"),
+            ("/admin/chart", "admin-tab-chart"),
             ("/admin/person", ""),
             ("/admin/pairs", ""),
         ],
@@ -59,21 +59,21 @@ const SECTIONS: &[Section] = &[
         label: "menu-telephony",
         audience: Audience::AdministratorsAndOperators,
         pages: &[
-            ("/admin/pbx", "Phone system"),
-            ("/admin/lists", "Lists"),
-            ("/admin/rules", "Visibility"),
-            ("/operator/why", "Who sees what"),
-            ("/operator/subscriptions", "Subscriptions"),
+            ("/admin/pbx", "admin-tab-pbx"),
+            ("/admin/lists", "admin-tab-lists"),
+            ("/admin/rules", "admin-tab-rules"),
+            ("/operator/why", "admin-tab-why"),
+            ("/operator/subscriptions", "admin-tab-subscriptions"),
         ],
     },
     Section {
         label: "menu-integrations",
         audience: Audience::AdministratorsAndOperators,
         pages: &[
-            ("/admin/connectors", "Connectors"),
-            ("/admin/login", "Log-in"),
-            ("/admin/scim", "Directory sync"),
-            ("/admin/tokens", "Tokens"),
+            ("/admin/connectors", "admin-tab-connectors"),
+            ("/admin/login", "admin-tab-login"),
+            ("/admin/scim", "admin-tab-scim"),
+            ("/admin/tokens", "admin-tab-tokens"),
         ],
     },
     Section { label: "menu-company", audience: Audience::Administrators, pages: &[("/admin/tenant", "")] },
@@ -85,7 +85,7 @@ const SECTIONS: &[Section] = &[
     Section {
         label: "menu-system",
         audience: Audience::Operators,
-        pages: &[(OVERVIEW, "Overview"), ("/operator/cluster", "Cluster")],
+        pages: &[(OVERVIEW, "admin-tab-overview"), ("/operator/cluster", "admin-tab-cluster")],
     },
 ];
 
@@ -122,9 +122,9 @@ pub fn sections(caller: &Caller, open: &str) -> Vec<MenuLink> {
 pub fn pages_of_section(caller: &Caller, open: &str) -> Vec<MenuLink> {
     let current = SECTIONS.iter().filter(|section| section.is_for(caller) && section.has(open));
     let tabs = current.flat_map(|section| section.pages).filter(|(_, label)| !label.is_empty());
-    let link = |&(path, label): &(&str, &str)| MenuLink {
+    let link = |&(path, label): &(&str, &'static str)| MenuLink {
         path: with_domain(path, open),
-        label: label.to_owned(),
+        label: t(label).to_string(),
         is_current: is_page(open, path),
     };
     tabs.map(link).collect()

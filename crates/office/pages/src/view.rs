@@ -46,6 +46,16 @@ pub fn status_label(status: &str, basic: &str) -> String {
     stated(status, basic).map(label).unwrap_or_default()
 }
 
+/// Returns the name of a person's role for people. An empty name and the role of another release stay as they are.
+pub fn role_label(role: impl AsRef<str>) -> String {
+    String::from(match role.as_ref() {
+        "user" => t("account-role-user"),
+        "reception" => t("account-role-reception"),
+        "administrator" => t("account-role-administrator"),
+        other => return other.to_owned(),
+    })
+}
+
 /// Returns the status that a source states by its name, or else by `basic`.
 pub fn stated(status: &str, basic: &str) -> Option<Status> {
     Status::parse(status).or(match basic {

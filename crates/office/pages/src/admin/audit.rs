@@ -3,7 +3,7 @@
 use api::error::{ApiError, ApiResult};
 use api::rest::credentials::audit_table;
 use askama::Template;
-use http_api::json;
+use http_api::json::{self, AuditDoor};
 use jiff::civil::Date;
 use presence::status::Status;
 use proto::v1;
@@ -13,6 +13,7 @@ use super::tenant::as_typed;
 use super::timeline::begin_of;
 use super::{Visit, link};
 use crate::frame::Frame;
+use crate::language::t;
 use crate::view::{Moment, label};
 use crate::visitor::{Answer, Fields};
 
@@ -71,7 +72,7 @@ fn detail(what: &str, stored: &str) -> String {
     };
     match (what, Status::parse(stored)) {
         ("status set", Some(status)) => label(status),
-        _ if what.starts_with("pres-rules") && stored.is_empty() => "who sees the status".to_owned(),
+        _ if what.starts_with("pres-rules") && stored.is_empty() => t("admin-audit-visibility").into(),
         _ => stored.split_inclusive(SEPARATORS).map(with_prefix).collect(),
     }
 }
@@ -94,11 +95,23 @@ async fn find(visit: &Visit) -> ApiResult<Found> {
 fn request(visit: &Visit, limit: u32) -> ApiResult<v1::AuditRequest> {
     let (from, to, (zone, _)) = (visit.date("from")?, visit.date("to")?, visit.zone()?);
     if from.zip(to).is_some_and(|(from, to)| to < from) {
-        return Err(ApiError::bad_request("the range ends before it begins", "swap the dates"));
+        return Err(ApiError::bad_request(t("admin-audit-reversed"), t("admin-audit-swap-dates")));
     }
     let begin = |day: Option<Date>| day.map_or(0, |day| begin_of(day, &zone));
     let (from, to) = (begin(from), begin(to.and_then(|day| day.tomorrow().ok())));
     Ok(v1::AuditRequest { from, to, search: visit.query.get("search").to_owned(), limit, rights: None })
+}
+
+impl AuditPage<'_> {
+    /// The names of protocols and programs are the same in every language.
+    fn door(&self, entry: &json::AuditedChange) -> String {
+        match entry.door {
+            AuditDoor::Page => t("admin-audit-door-page").into(),
+            AuditDoor::Phone => t("admin-audit-door-phone").into(),
+            AuditDoor::Accounts => t("admin-audit-door-accounts").into(),
+            _ => entry.door.to_string(),
+        }
+    }
 }
 
 #[cfg(test)]

@@ -25,6 +25,7 @@ use super::form::{Form, answer};
 use super::timeline::{STEP, Timeline, Times, begin_of};
 use super::{Scope, Visit, link, missing};
 use crate::frame::Frame;
+use crate::language::t;
 use crate::view::{label, span};
 use crate::visitor::{Answer, Fields};
 
@@ -116,23 +117,24 @@ async fn chart(visit: &Visit, scope: &Scope) -> ApiResult<Option<Chart>> {
         timeline.add(&found.changes, now.as_millisecond().unsigned_abs());
     }
     if read == 0 {
-        return Err(ApiError::busy("the history was not read in time; try again", "load the page again"));
+        return Err(ApiError::busy(t("admin-chart-late"), reasons::reload()));
     }
     let mut gaps = Vec::new();
     if u64::from(count) > read {
-        gaps.push(format!(
-            "The chart has only {read} of {count} people: at most {MAX_PEOPLE}, and those read in time."
-        ));
+        gaps.push(
+            t("admin-chart-some-people")
+                .with("read", read)
+                .with("people", count)
+                .with("max", MAX_PEOPLE)
+                .to_string(),
+        );
     }
     if !is_complete {
-        gaps.push(
-            "Some changes are missing: a person has too many, or a manager still reads the record."
-                .to_owned(),
-        );
+        gaps.push(t("admin-chart-incomplete").to_string());
     }
     let statuses: BTreeSet<_> = timeline.steps(week).iter().flat_map(Times::keys).copied().collect();
     let period = |title, range| Period::of(title, timeline.steps(range), &statuses, read);
-    let of_day = |day: Date, format| period(day.strftime(format).to_string(), days(day, 1, &zone));
+    let of_day = |day: Date, title: String| period(title, days(day, 1, &zone));
     let hour = |at| {
         period(
             Timestamp(at).date().to_zoned_datetime(zone.clone()).strftime("%H:%M").to_string(),
@@ -152,9 +154,9 @@ async fn chart(visit: &Visit, scope: &Scope) -> ApiResult<Option<Chart>> {
         zone: zone_name,
         gaps,
         statuses: statuses.iter().map(|status| (status.name(), label(*status))).collect(),
-        day: of_day(day, "%A, %-d %B %Y"),
+        day: of_day(day, long_date(day)),
         hours: days(day, 1, &zone).step_by(HOUR as usize).map(hour).collect(),
-        week: monday.series(1.day()).take(7).map(|day| of_day(day, "%a %-d %b")).collect(),
+        week: monday.series(1.day()).take(7).map(|day| of_day(day, short_date(day))).collect(),
         earlier: moved(-1),
         later: moved(1),
     }))
@@ -208,6 +210,23 @@ async fn changes(visit: &Visit, person: &PresentityKey, range: Range<u64>) -> Ap
 /// Returns the milliseconds since 1970 of some days.
 fn days(first: Date, count: i64, zone: &TimeZone) -> Range<u64> {
     begin_of(first, zone)..begin_of(first.saturating_add(count.days()), zone)
+}
+
+fn long_date(day: Date) -> String {
+    t("admin-chart-date")
+        .with("weekday", day.strftime("%A"))
+        .with("day", day.day())
+        .with("month", day.strftime("%B"))
+        .with("year", day.year())
+        .into()
+}
+
+fn short_date(day: Date) -> String {
+    t("admin-chart-short-date")
+        .with("weekday", day.strftime("%a"))
+        .with("day", day.day())
+        .with("month", day.strftime("%b"))
+        .into()
 }
 
 impl Period {

@@ -5,7 +5,7 @@ use api::features::conditions::Conditional;
 use askama::Template;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use http_api::json::{self, DefinedIn};
+use http_api::json::{self, DefinedIn, HealthStatus};
 use serde_json::Value;
 
 use super::form::{Done, Form, Outcome, answer};
@@ -13,45 +13,57 @@ use super::settings::Kind::{self, Flag, Json, List, Secret, Statuses, Text};
 use super::settings::{Section, Setting, Settings, changed, setting};
 use super::{Editor, Visit, missing, taken};
 use crate::frame::Frame;
+use crate::language::{Phrase, t};
 use crate::visitor::{Answer, Fields};
 
 const PATH: &str = "/admin/connectors";
-const DOMAINS: Setting = setting("domains", "Only people of these domains", "empty for everybody", List);
-/// The name, the title and the fields of each kind.
+const DOMAINS: Setting =
+    setting("domains", "admin-connectors-domains", "admin-connectors-domains-hint", List);
+/// The name, the id of the title and the fields of each kind.
 static KINDS: [(&str, &str, &[Setting]); 3] = [
     (
         "webhook",
-        "Signed webhook",
+        "admin-connectors-webhook",
         &[
-            setting("url", "URL", "https://helpdesk.example/presence", Text),
-            setting("secret", "Secret", "leave empty to get a new secret", Secret),
+            setting("url", "admin-connectors-url", "admin-connectors-webhook-url-hint", Text),
+            setting("secret", "admin-connectors-secret", "admin-connectors-secret-hint", Secret),
             DOMAINS,
         ],
     ),
     (
         "graph",
-        "Microsoft Teams",
+        "admin-connectors-teams",
         &[
-            setting("tenant", "Microsoft 365 organisation", "its domain, or the directory id", Text),
-            setting("client_id", "Id of the application", "", Text),
-            setting("secret", "Secret of the application", "", Secret),
-            setting("user", "User principal name", "such as {email}; {user}@{domain} by default", Text),
-            setting("statuses", "Statuses that Teams shows", "none for the usual ones", Statuses),
-            setting("read", "Calls, meetings and presentations in Teams light the lamps", "", Flag),
+            setting(
+                "tenant",
+                "admin-connectors-teams-organisation",
+                "admin-connectors-teams-organisation-hint",
+                Text,
+            ),
+            setting("client_id", "admin-connectors-teams-client", "", Text),
+            setting("secret", "admin-connectors-teams-secret", "", Secret),
+            setting("user", "admin-connectors-teams-user", "admin-connectors-teams-user-hint", Text),
+            setting(
+                "statuses",
+                "admin-connectors-teams-statuses",
+                "admin-connectors-teams-statuses-hint",
+                Statuses,
+            ),
+            setting("read", "admin-connectors-teams-read", "", Flag),
             DOMAINS,
         ],
     ),
     (
         "http",
-        "Any HTTP service",
+        "admin-connectors-http",
         &[
-            setting("url", "URL", "may have {user}, {email}, {status} and others after the host", Text),
-            setting("method", "Method", "POST by default", Text),
-            setting("headers", "Headers", "a JSON object; null keeps a stored value", Json),
-            setting("json", "Body as JSON", "such as {\"state\": \"{status}\"}", Json),
-            setting("form", "Or the body as a form", "a JSON object", Json),
-            setting("statuses", "Other names for statuses", "a JSON object", Json),
-            setting("success", "Values of a successful answer", "a JSON object", Json),
+            setting("url", "admin-connectors-url", "admin-connectors-http-url-hint", Text),
+            setting("method", "admin-connectors-http-method", "admin-connectors-http-method-hint", Text),
+            setting("headers", "admin-connectors-http-headers", "admin-connectors-http-headers-hint", Json),
+            setting("json", "admin-connectors-http-json", "admin-connectors-http-json-hint", Json),
+            setting("form", "admin-connectors-http-form", "admin-connectors-http-object-hint", Json),
+            setting("statuses", "admin-connectors-http-statuses", "admin-connectors-http-object-hint", Json),
+            setting("success", "admin-connectors-http-success", "admin-connectors-http-object-hint", Json),
             DOMAINS,
         ],
     ),
@@ -135,9 +147,7 @@ impl Editor for ConnectorsEditor {
         }
         service.connectors.set(caller, name, Value::Object(settings).to_string(), &unchanged).await?;
         let Some(secret) = secret else { return Ok(Outcome::done(Done::Saved, PATH, &[])) };
-        let notice =
-            "Saved. The other system checks the signatures with this secret, which is not shown again.";
-        Ok(Outcome::secret(notice.to_owned(), secret))
+        Ok(Outcome::secret(t("admin-connectors-copy").to_string(), secret))
     }
 }
 
@@ -168,12 +178,25 @@ impl ConnectorsPage<'_> {
             && !self.locked.iter().any(|name| name == connector.name())
     }
 
-    fn audience(&self, connector: &json::Connector) -> String {
+    fn title_with_audience(&self, connector: &json::Connector) -> Phrase {
         let domains = domains_of(connector);
-        if domains.is_empty() { "all customers".to_owned() } else { domains.join(", ") }
+        let text = if domains.is_empty() {
+            t("admin-connectors-for-all")
+        } else {
+            t("admin-connectors-for-domains").with("domains", domains.join(", "))
+        };
+        text.with("kind", self.title(connector))
     }
 
-    fn title(&self, connector: &json::Connector) -> &'static str {
-        kind_of(&connector.settings).map_or("", |(_, title, _)| title)
+    fn title(&self, connector: &json::Connector) -> String {
+        kind_of(&connector.settings).map(|(_, title, _)| t(title).to_string()).unwrap_or_default()
+    }
+
+    fn status_words(&self, connector: &json::Connector) -> Phrase {
+        match connector.state.health.status {
+            HealthStatus::Ok => t("admin-connectors-ok"),
+            HealthStatus::Failing => t("admin-connectors-failing"),
+            _ => t("admin-connectors-unknown"),
+        }
     }
 }

@@ -1,6 +1,7 @@
 //! What a page shows after one of its forms was sent: a notice, a secret, or the refusal with everything that was typed.
 
 use std::borrow::Borrow;
+use std::fmt::Display;
 
 use api::error::ApiError;
 use api::server::base_path::BasePath;
@@ -10,6 +11,7 @@ use http_api::json::PbxCheck;
 use reasons::ClauseCode;
 
 use super::link;
+use crate::language::t;
 use crate::visitor::{Answer, Fields, capitalised, explained, rendered, sentence};
 
 #[derive(Default)]
@@ -54,40 +56,28 @@ pub enum Done {
     Merged,
 }
 
-/// The names and the texts, in the order of the variants.
+/// The names and the ids of the texts, in the order of the variants.
 const NOTICES: [(&str, &str); 12] = [
-    ("saved", "Saved."),
-    ("removed", "Removed."),
-    ("revoked", "The token is revoked, and every server refuses it."),
-    ("logged-out", "Logged out."),
-    ("reset", "The log-in is reset, and all sessions have ended. Send a new invitation."),
-    ("erased", "The person is erased. The address is free for the next holder."),
-    (
-        "at-pbx",
-        "The person is erased. Remove the extension from the PBX too, or the next holder finds its later calls.",
-    ),
-    ("erasing", "The person is being erased. The address is free when the person has left this list."),
-    (
-        "returning",
-        "The data of the person is erased, but the accounts file or billing still has the account, so the person will return. \
-         Remove the account there.",
-    ),
-    (
-        "unchecked",
-        "The person is erased, but billing did not answer. If it has the account, the person will return.",
-    ),
-    (
-        "renumbered",
-        "The extension is changed. Give the phone its new number and a new password, here or where its account is kept; after a swap, both phones.",
-    ),
-    ("merged", "The two entries are one person now."),
+    ("saved", "admin-saved"),
+    ("removed", "admin-done-removed"),
+    ("revoked", "admin-done-revoked"),
+    ("logged-out", "admin-done-logged-out"),
+    ("reset", "admin-done-reset"),
+    ("erased", "admin-done-erased"),
+    ("at-pbx", "admin-done-at-pbx"),
+    ("erasing", "admin-done-erasing"),
+    ("returning", "admin-done-returning"),
+    ("unchecked", "admin-done-unchecked"),
+    ("renumbered", "admin-done-renumbered"),
+    ("merged", "admin-done-merged"),
 ];
 
 impl Form {
     /// Returns the state of a page that a browser has requested, perhaps after a redirect.
     pub fn after(query: &Fields) -> Form {
         let notice = NOTICES.iter().find(|(name, _)| *name == query.get("done"));
-        Form { domain: query.get("domain").to_owned(), ..Form::noting(notice.map_or("", |(_, text)| text)) }
+        let notice = notice.map(|&(_, id)| t(id).to_string()).unwrap_or_default();
+        Form { domain: query.get("domain").to_owned(), ..Form::noting(notice) }
     }
 
     pub fn noting(notice: impl Into<String>) -> Form {
@@ -114,9 +104,12 @@ impl Form {
         format!("{}{}", self.base, link(path, &[(name, value.as_ref()), ("domain", &self.domain)]))
     }
 
-    /// Returns the end of a heading that names the domain; empty without a domain.
-    pub fn of_domain(&self) -> String {
-        if self.domain.is_empty() { String::new() } else { format!(" of {}", self.domain) }
+    /// Returns a heading that also names the domain, if the page is about a domain.
+    pub fn heading(&self, title: impl Display) -> String {
+        if self.domain.is_empty() {
+            return title.to_string();
+        }
+        t("admin-of-domain").with("title", title).with("domain", &self.domain).into()
     }
 
     /// Returns the value of a field: what was typed into a refused form, or else the stored value.
@@ -181,7 +174,7 @@ impl Outcome {
             "" => Outcome::done(done, path, parameters),
             _ => Outcome::Show(Box::new(Form {
                 warning: in_office_words(&capitalised(warning)),
-                ..Form::noting(NOTICES[done as usize].1)
+                ..Form::noting(t(NOTICES[done as usize].1))
             })),
         }
     }

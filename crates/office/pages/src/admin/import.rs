@@ -4,6 +4,7 @@
 //! file is chosen again, and its hash shows that it is the file of the preview.
 
 mod preview;
+mod words;
 
 use std::time::Duration;
 
@@ -24,10 +25,12 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use self::preview::{Preview, fingerprint, query_of};
+use self::words::summary;
 use super::form::{Form, answer};
 use super::upload::Upload;
 use super::{Scope, Visit};
 use crate::frame::Frame;
+use crate::language::{Language, t};
 use crate::session::escape;
 use crate::visitor::{Answer, Fields, capitalised, lasts};
 
@@ -69,8 +72,7 @@ pub async fn page(visit: Visit) -> Answer {
 }
 
 pub async fn send(visit: Visit, headers: HeaderMap, body: Body) -> Answer {
-    let busy =
-        |_| ApiError::busy("other imports are running; try again in a minute", "send the file again later");
+    let busy = |_| ApiError::busy(t("admin-import-busy"), t("admin-import-send-later"));
     let _permit = UPLOADS.try_acquire().map_err(busy)?;
     let upload = match received(&headers, body).await {
         Ok(upload) => upload,
@@ -79,11 +81,7 @@ pub async fn send(visit: Visit, headers: HeaderMap, body: Body) -> Answer {
     let fields = Fields::of_form(&visit.visitor, upload.fields.as_bytes())?;
     // An upload may take minutes, in which the session can end.
     if !lasts(&visit.visitor.pages, RequestKind::Write, visit.caller(), &visit.visitor.session).await? {
-        return Err(ApiError::forbidden(
-            "the log-in or its rights have ended during the upload",
-            "log in again",
-        )
-        .into());
+        return Err(ApiError::forbidden(t("admin-import-logged-out"), t("admin-import-log-in-again")).into());
     }
     match import(&visit, &fields, upload).await {
         Ok((form, preview)) => show(&visit, form, preview).await,
@@ -125,13 +123,12 @@ async fn has_ami(visit: &Visit) -> bool {
 
 async fn received(headers: &HeaderMap, body: Body) -> ApiResult<Upload> {
     let slow = |_| {
-        let error = format!("the file did not arrive within {} s", UPLOAD_TIME.as_secs());
-        ApiError::new(StatusCode::REQUEST_TIMEOUT, error, "split it, or use a faster connection")
+        let error = t("admin-import-slow").count(UPLOAD_TIME.as_secs());
+        ApiError::new(StatusCode::REQUEST_TIMEOUT, error, t("admin-import-slow-remedy"))
     };
     let large = |_| {
-        let error =
-            format!("the file is larger than {} MiB, or its transfer broke off", MAX_IMPORT_BYTES >> 20);
-        ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, error, "split it, or send it again")
+        let error = t("admin-import-large").count(MAX_IMPORT_BYTES >> 20);
+        ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, error, t("admin-import-large-remedy"))
     };
     let body = timeout(UPLOAD_TIME, to_bytes(body, MAX_UPLOAD_BYTES)).await.map_err(slow)?.map_err(large)?;
     let content_type = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
@@ -147,14 +144,13 @@ async fn import(visit: &Visit, fields: &Fields, upload: Upload) -> ApiResult<(Fo
     let is_apply = fields.get("do") == "apply";
     // The choices of a preview name the lines of its file.
     if hash != fields.get("hash") && (is_apply || !fields.get("hash").is_empty()) {
-        let hint = "make a preview of this file first; nothing was changed";
-        return Err(ApiError::bad_request("this is not the file of the preview", hint));
+        let hint = t("admin-import-other-file-remedy");
+        return Err(ApiError::bad_request(t("admin-import-other-file"), hint));
     }
     let mut form = Form::noting("");
     let mut columns = Vec::new();
     if is_apply && !was_shown(visit, fields, &query, &file).await? {
-        form.warning =
-            "Nothing is imported yet, because the preview has changed or needs your answer. Check it, then import.".to_owned();
+        form.warning = t("admin-import-not-yet").into();
     } else if is_apply {
         query.preview = false;
         match begin(visit, &query, &file, &mut columns).await {
@@ -214,7 +210,7 @@ async fn begin(
 /// Waits for the end of an import, and returns its notice.
 async fn finish(mut import: Import) -> ApiResult<Form> {
     import.finish().await?;
-    let mut form = Form::noting(format!("The import is complete: {}.", import.counts(false).summary()));
+    let mut form = Form::noting(t("admin-import-done").with("summary", summary(&import.counts(false))));
     // An answer has consequences that the preview, which was made before the answer, has not shown.
     let warnings = import.warnings_without_questions();
     form.warning = warnings.map(|warning| capitalised(warning)).collect::<Vec<_>>().join(" ");
@@ -229,10 +225,7 @@ fn file_of(upload: Upload) -> ApiResult<(Bytes, String)> {
         upload.file
     };
     if file.is_empty() {
-        return Err(ApiError::bad_request(
-            "no file is chosen, or the file is empty",
-            "choose a file with people",
-        ));
+        return Err(ApiError::bad_request(t("admin-import-no-file"), t("admin-import-no-file-remedy")));
     }
     let hash = sip::hex(&Sha256::digest(&file));
     Ok((file, hash))
@@ -240,6 +233,8 @@ fn file_of(upload: Upload) -> ApiResult<(Bytes, String)> {
 
 /// Reads megabytes beside the threads that answer requests.
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> ApiResult<T> + Send + 'static) -> ApiResult<T> {
-    let stopped = |_| ApiError::busy("the server stops", "send the file again");
-    runtime::spawn_blocking(work).await.map_err(stopped)?
+    let stopped = |_| ApiError::busy(t("admin-import-stopping"), t("admin-import-send-later"));
+    // The language is a value of the request's task, so the other thread would word a refusal in English.
+    let language = Language::current();
+    runtime::spawn_blocking(move || language.within(work)).await.map_err(stopped)?
 }

@@ -11,6 +11,7 @@ use http_api::json::NewInvitations;
 use super::form::{Form, answer};
 use super::{Scope, Visit};
 use crate::frame::Frame;
+use crate::language::t;
 use crate::visitor::{Answer, Fields};
 
 #[derive(Template)]
@@ -38,10 +39,9 @@ pub(super) async fn download(visit: Visit, body: Bytes) -> Answer {
         base_url: visit.visitor.base_url(),
     };
     let error = match visit.service().credentials.invite_all(&caller, &wanted).await {
-        Ok(made) if made.invitations.is_empty() => ApiError::conflict(
-            "all these people have a log-in or an open invitation",
-            "to replace lost links, include those who are invited already",
-        ),
+        Ok(made) if made.invitations.is_empty() => {
+            ApiError::conflict(t("admin-invitations-all-invited"), t("admin-invitations-include"))
+        }
         Ok(made) => return Ok(invitations_table(made)),
         Err(error) => error,
     };

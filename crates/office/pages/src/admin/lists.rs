@@ -16,6 +16,7 @@ use proto::v1;
 use super::form::{Done, Form, Outcome, answer};
 use super::{Editor, Scope, Visit, taken};
 use crate::frame::Frame;
+use crate::language::t;
 use crate::view::short;
 use crate::visitor::{Answer, Fields, explained};
 
@@ -60,7 +61,7 @@ impl Editor for ListsEditor {
             revision = conditions::revision(&list).unwrap_or_default();
             if !list.document.is_empty() {
                 let lines = resource_lists::parse_stored(&list.document).unwrap_or_else(|error| {
-                    form.warning = format!("The stored list cannot be read ({error}). Saving replaces it.");
+                    form.warning = t("admin-lists-damaged").with("error", error).into();
                     Vec::new()
                 });
                 edited = address.to_string();
@@ -77,11 +78,14 @@ impl Editor for ListsEditor {
         stored.retain(|list| catalogue::domain_of(list) == scope.domain);
         let is_unread = !gap.is_empty();
         if stored.len().max(found.departments.len()) > MAX_LISTS {
-            gap = format!("Only the first {MAX_LISTS} lists of each kind are shown.");
+            gap = t("admin-lists-first-only").with("max", MAX_LISTS).into();
         }
         stored.truncate(MAX_LISTS);
-        let everybody =
-            v1::Department { slug: String::new(), name: "Everybody".to_owned(), people: found.count };
+        let everybody = v1::Department {
+            slug: String::new(),
+            name: t("admin-lists-everybody").into(),
+            people: found.count,
+        };
         let departments = found.departments.into_iter().filter(|department| !department.slug.is_empty());
         let derived = [everybody].into_iter().filter(|all| all.people > 0).chain(departments.take(MAX_LISTS));
         let derived =
@@ -120,7 +124,7 @@ impl Editor for ListsEditor {
         }
         let entries = visit.with_names_resolved(list.domain(), fields.get("entries")).await?;
         if entries.is_empty() {
-            return Err(ApiError::bad_request("the list has no entries", "write some, or remove the list"));
+            return Err(ApiError::bad_request(t("admin-lists-no-entries"), t("admin-lists-write-entries")));
         }
         let sent = Ok(serde_json::json!(json::List { entries, ..json::List::default() }).to_string().into());
         let query = Query::try_from_uri(&Uri::from_static("/?warning=true"));

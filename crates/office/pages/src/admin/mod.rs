@@ -56,6 +56,7 @@ use presence::format::resource_lists::MAX_ENTRIES;
 use proto::Right;
 
 use super::Pages;
+use super::language::t;
 use super::person::names::ColleagueNames;
 use super::visitor::{Answer, Fields, Refusal, Visitor, see_other};
 
@@ -217,8 +218,8 @@ impl Visit {
                 searches += 1;
                 let found = ColleagueNames::search(self.service(), self.caller(), &owner, name).await?;
                 let target = found.target_named(name).map_err(|_| {
-                    let error = format!("{} is not the name of exactly one person", notation::quoted(name));
-                    ApiError::bad_request(error, "write the extension or the address")
+                    let error = t("admin-no-single-person").with("name", notation::quoted(name));
+                    ApiError::bad_request(error, t("admin-write-extension"))
                 })?;
                 *entry = target;
             }
@@ -233,7 +234,10 @@ impl Visit {
             (self.query.get("tz"), self.query.get("zone").parse::<i16>().unwrap_or(0));
         if !name.is_empty() {
             let unknown = |_| {
-                ApiError::bad_request(format!("{name:?} is no time zone"), "write one such as Europe/Vienna")
+                ApiError::bad_request(
+                    t("admin-no-zone").with("value", format!("{name:?}")),
+                    t("admin-write-zone"),
+                )
             };
             let zone = jiff::tz::db().get(name).or_else(|_| TimeZoneDatabase::bundled().get(name));
             return Ok((zone.map_err(unknown)?, name.to_owned()));
@@ -249,9 +253,10 @@ impl Visit {
         let text = self.query.get(name);
         let date = text.parse::<Date>().ok().filter(|date| (1971..9999).contains(&date.year()));
         match date {
-            None if !text.is_empty() => {
-                Err(ApiError::bad_request(format!("{text:?} is no date"), "write one such as 2026-03-01"))
-            }
+            None if !text.is_empty() => Err(ApiError::bad_request(
+                t("admin-no-date").with("value", format!("{text:?}")),
+                t("admin-write-date"),
+            )),
             date => Ok(date),
         }
     }
@@ -277,19 +282,20 @@ fn is_full_name(entry: &str) -> bool {
     entry.contains(' ') && has_only_words
 }
 
-/// Returns the refusal of a new thing whose name is taken. The API would replace the other thing.
+/// Returns the refusal of a new thing whose name is taken. The API would replace the other thing. `what` is an English word, by which
+/// a translation selects its sentence.
 fn taken(what: &str, name: &str) -> ApiError {
-    let error = format!("there is a {what} {name:?} already");
-    ApiError::conflict(error, format!("choose another name, or open that {what}"))
+    let error = t("admin-taken").with("what", what).with("name", format!("{name:?}"));
+    ApiError::conflict(error, t("admin-taken-remedy").with("what", what))
 }
 
 /// Returns the refusal of a form whose revision is outdated. The refusal of the API speaks of headers.
 fn outdated() -> ApiError {
-    let error = "nothing was saved, because this entry has been changed or removed since the page was opened";
-    ApiError::new(StatusCode::PRECONDITION_FAILED, error, "open the entry again, and repeat your change")
+    let error = t("admin-outdated");
+    ApiError::new(StatusCode::PRECONDITION_FAILED, error, t("admin-outdated-remedy"))
 }
 
 fn missing(what: &str, name: &str) -> ApiError {
-    let error = format!("there is no {what} {name:?}");
-    ApiError::not_found(error, "it may have been removed")
+    let error = t("admin-missing").with("what", what).with("name", format!("{name:?}"));
+    ApiError::not_found(error, t("admin-missing-cause"))
 }

@@ -8,6 +8,7 @@ use http_api::json::{PersonCard, PersonPair, UnpairedPeople, UnpairedPerson};
 use super::form::{Form, Outcome, answer};
 use super::{Editor, Visit};
 use crate::frame::Frame;
+use crate::language::t;
 use crate::visitor::{Answer, Fields};
 
 pub struct PairsEditor;
@@ -45,11 +46,11 @@ impl Editor for PairsEditor {
         let pairs = chosen_pairs(fields);
         // One wrong digit would merge two colleagues for good, so the page shows the holder of a typed number first.
         if pairs.iter().any(|pair| pair.entry_id.is_empty()) {
-            let hint = "check the names in the column “Entry of the number”, and merge again";
-            return Err(ApiError::bad_request("nothing is merged yet", hint));
+            let hint = t("admin-pairs-check");
+            return Err(ApiError::bad_request(t("admin-pairs-unchecked"), hint));
         }
         visit.service().people.merge_pairs(visit.caller(), &pairs).await?;
-        Ok(Outcome::Show(Box::new(Form::noting(format!("Pairs merged: {}.", pairs.len())))))
+        Ok(Outcome::Show(Box::new(Form::noting(t("admin-pairs-merged").count(pairs.len())))))
     }
 }
 

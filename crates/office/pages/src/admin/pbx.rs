@@ -8,7 +8,7 @@ use api::error::ApiResult;
 use api::features::conditions::Conditional;
 use api::rest::policy::PARKING;
 use askama::Template;
-use http_api::json::{self, DefinedIn, PbxVerdict};
+use http_api::json::{self, DefinedIn, PbxLinkStatus, PbxVerdict};
 use proto::v1;
 use serde_json::Value;
 use tokio::time::timeout;
@@ -19,109 +19,109 @@ use super::settings::Kind::{self, Choice, Flag, LampStatuses, List, Secret, Text
 use super::settings::{Section, Setting, changed, setting};
 use super::{Editor, Scope, Visit};
 use crate::frame::Frame;
-use crate::language::without_error_number;
+use crate::language::{Phrase, t, without_error_number};
 use crate::visitor::{Answer, Fields};
 
 const PATH: &str = "/admin/pbx";
 /// Leaves time for the write and the page within one request.
 const CHECK_AFTER_SAVING: Duration = Duration::from_secs(2);
 // The sections that only operators get.
-const IN_FRONT: &str = "In front of the PBX";
-const EVENT_SOCKET: &str = "Connection to FreeSWITCH (its event socket)";
-const LAMPS_BY_EVENT_SOCKET: &str = "Lamps of FreeSWITCH";
+const IN_FRONT: &str = "admin-pbx-in-front";
+const EVENT_SOCKET: &str = "admin-pbx-event-socket";
+const LAMPS_BY_EVENT_SOCKET: &str = "admin-pbx-event-socket-lamps";
 
 const KINDS: &[(&str, &str)] = &[
-    ("", "Not known yet"),
-    ("asterisk", "Asterisk or FreePBX"),
-    ("freeswitch", "FreeSWITCH or FusionPBX"),
-    ("kamailio", "Kamailio"),
-    ("opensips", "OpenSIPS"),
-    ("other", "Another system"),
+    ("", "admin-pbx-kind-unknown"),
+    ("asterisk", "admin-pbx-kind-asterisk"),
+    ("freeswitch", "admin-pbx-kind-freeswitch"),
+    ("kamailio", "admin-pbx-kind-kamailio"),
+    ("opensips", "admin-pbx-kind-opensips"),
+    ("other", "admin-pbx-kind-other"),
 ];
 
 static SECTIONS: [(&str, &[Setting]); 7] = [
     (
-        "The PBX",
+        "admin-pbx-basics",
         &[
-            setting("server", "Server", "pbx.example.com, or a SIP URI", Text),
-            setting("kind", "Kind", "the check proposes it", Choice(KINDS)),
+            setting("server", "admin-pbx-server", "admin-pbx-server-hint", Text),
+            setting("kind", "admin-pbx-kind", "admin-pbx-kind-hint", Choice(KINDS)),
         ],
     ),
     (
         IN_FRONT,
         &[
+            setting("upstream", "admin-pbx-upstream", "admin-pbx-upstream-hint", Flag),
+            setting("vouches", "admin-pbx-vouches", "admin-pbx-vouches-hint", Flag),
+            setting("domains", "admin-pbx-domains", "admin-pbx-domains-hint", List),
+            setting("proxies", "admin-pbx-proxies", "admin-pbx-proxies-hint", List),
+        ],
+    ),
+    (
+        "admin-pbx-sip",
+        &[
+            setting("host", "admin-pbx-host", "admin-pbx-host-hint", Text),
+            setting("user", "admin-pbx-user", "", Text),
+            setting("password", "admin-pbx-password", "", Secret),
+            setting("auth_user", "admin-pbx-auth-user", "admin-pbx-auth-user-hint", Text),
+            setting("always", "admin-pbx-always", "admin-pbx-always-hint", List),
+        ],
+    ),
+    (
+        "admin-pbx-ami",
+        &[
+            setting("ami.server", "admin-pbx-ami-server", "admin-pbx-ami-server-hint", Text),
+            setting("ami.contexts", "admin-pbx-ami-contexts", "admin-pbx-ami-contexts-hint", List),
+            setting("ami.user", "admin-pbx-ami-user", "admin-pbx-ami-user-hint", Text),
+            setting("ami.password", "admin-pbx-ami-password", "", Secret),
+        ],
+    ),
+    (
+        "admin-pbx-ami-lamps",
+        &[
+            setting("ami.lamps.device", "admin-pbx-ami-device", "admin-pbx-ami-device-hint", Text),
             setting(
-                "upstream",
-                "Phones register and call through this service",
-                "it is their outbound proxy",
-                Flag,
+                "ami.lamps.statuses",
+                "admin-pbx-ami-statuses",
+                "admin-pbx-ami-statuses-hint",
+                LampStatuses,
             ),
-            setting("vouches", "The PBX checks the passwords of phones", "they need no password here", Flag),
-            setting("domains", "Other domains of this switch", "* for all without another PBX", List),
-            setting("proxies", "Networks of edge proxies", "phones behind them need a password here", List),
-        ],
-    ),
-    (
-        "Read calls by SIP",
-        &[
-            setting("host", "Host in its addresses", "rarely needed; the check shows the default", Text),
-            setting("user", "Account at the PBX", "", Text),
-            setting("password", "Password", "", Secret),
-            setting("auth_user", "Authentication name", "the account by default", Text),
-            setting("always", "Numbers to follow at all times", "such as the parking slot 701", List),
-        ],
-    ),
-    (
-        "Connection to Asterisk (its manager interface, AMI)",
-        &[
-            setting("ami.server", "Address", "pbx.example.com:5038", Text),
-            setting("ami.contexts", "Contexts with hints", "all by default", List),
-            setting("ami.user", "User", "as in manager.conf", Text),
-            setting("ami.password", "Password of that user", "", Secret),
-        ],
-    ),
-    (
-        "Lamps of Asterisk",
-        &[
-            setting("ami.lamps.device", "Custom device", "it must be in the hint", Text),
-            setting("ami.lamps.statuses", "Statuses that light it", "none for the usual ones", LampStatuses),
-            setting(
-                "ami.lamps.presence",
-                "Write status and note to the PBX",
-                "everybody there sees them",
-                Flag,
-            ),
+            setting("ami.lamps.presence", "admin-pbx-ami-presence", "admin-pbx-ami-presence-hint", Flag),
         ],
     ),
     (
         EVENT_SOCKET,
         &[
-            setting("event_socket.server", "Event socket", "192.0.2.20:8021; it has no TLS", Text),
-            setting("event_socket.password", "Password of the event socket", "", Secret),
+            setting(
+                "event_socket.server",
+                "admin-pbx-event-socket-server",
+                "admin-pbx-event-socket-server-hint",
+                Text,
+            ),
+            setting("event_socket.password", "admin-pbx-event-socket-password", "", Secret),
         ],
     ),
     (
         LAMPS_BY_EVENT_SOCKET,
-        &[setting("event_socket.lamps.statuses", "Statuses that light them", "", LampStatuses)],
+        &[setting("event_socket.lamps.statuses", "admin-pbx-event-socket-statuses", "", LampStatuses)],
     ),
 ];
 
-/// The words of an office for the parts of a check.
+/// The parts of a check, each with the id of its title.
 const PARTS: [(&str, &str); 14] = [
-    ("server", "Address of the phone system"),
-    ("kind", "Kind of phone system"),
-    ("domain", "Domain"),
-    ("domains", "Other domains"),
-    ("upstream", "Phones that connect through this service"),
-    ("vouches", "Passwords of phones"),
-    ("user", "Account at the phone system"),
-    ("ami", "Connection to Asterisk"),
-    ("event_socket", "Connection to FreeSWITCH"),
-    ("ami.calls", "Calls from the pages"),
-    ("ami.calls.pickup", "Picking up calls"),
-    ("ami.shares_dnd", "Shared do not disturb"),
-    ("ami.queues", "Queues"),
-    ("ami.queues.dnd_pauses", "Pauses in queues"),
+    ("server", "admin-pbx-part-server"),
+    ("kind", "admin-pbx-part-kind"),
+    ("domain", "admin-pbx-part-domain"),
+    ("domains", "admin-pbx-part-domains"),
+    ("upstream", "admin-pbx-part-upstream"),
+    ("vouches", "admin-pbx-part-vouches"),
+    ("user", "admin-pbx-part-user"),
+    ("ami", "admin-pbx-part-ami"),
+    ("event_socket", "admin-pbx-part-event-socket"),
+    ("ami.calls", "admin-pbx-part-calls"),
+    ("ami.calls.pickup", "admin-pbx-part-pickup"),
+    ("ami.shares_dnd", "admin-pbx-part-shares-dnd"),
+    ("ami.queues", "admin-pbx-part-queues"),
+    ("ami.queues.dnd_pauses", "admin-pbx-part-dnd-pauses"),
 ];
 
 pub struct PbxEditor;
@@ -148,10 +148,10 @@ struct PbxPage {
 
 /// One line of the check.
 struct ShownFinding {
-    title: &'static str,
+    title: Phrase,
     text: String,
     verdict: String,
-    verdict_words: &'static str,
+    verdict_words: Phrase,
 }
 
 /// What the visitor may change. The managers decide that again.
@@ -228,9 +228,19 @@ impl Editor for PbxEditor {
         service.pbxs.set(caller, &domain, Value::Object(settings).to_string(), &unchanged).await?;
         // The entry is stored, so a check that is refused or late must not look like a refused form.
         Ok(match timeout(CHECK_AFTER_SAVING, service.pbxs.check(caller, &domain, None)).await {
-            Ok(Ok(check)) => Outcome::checked("Saved.", check.into()),
+            Ok(Ok(check)) => Outcome::checked(&t("admin-saved").to_string(), check.into()),
             _ => Outcome::done(Done::Saved, PATH, &[("domain", &domain)]),
         })
+    }
+}
+
+impl PbxPage {
+    fn status_words(&self, link: &json::PbxLinkState) -> Phrase {
+        match link.status {
+            PbxLinkStatus::Up => t("admin-pbx-link-up"),
+            PbxLinkStatus::Down => t("admin-pbx-link-down"),
+            _ => t("admin-pbx-link-unknown"),
+        }
     }
 }
 
@@ -258,14 +268,14 @@ impl ShownFinding {
     fn of(finding: &json::PbxFinding) -> ShownFinding {
         let title = PARTS.iter().find(|(part, _)| *part == finding.part);
         ShownFinding {
-            title: title.map_or("Other settings", |(_, title)| title),
+            title: t(title.map_or("admin-pbx-part-other", |(_, title)| title)),
             text: without_error_number(&finding.text),
             verdict: finding.verdict.to_string(),
             verdict_words: match finding.verdict {
-                PbxVerdict::Works => "works",
-                PbxVerdict::Fails => "does not work",
-                PbxVerdict::Missing => "not set up",
-                _ => "look at this",
+                PbxVerdict::Works => t("admin-pbx-works"),
+                PbxVerdict::Fails => t("admin-pbx-fails"),
+                PbxVerdict::Missing => t("admin-pbx-missing"),
+                _ => t("admin-pbx-warning"),
             },
         }
     }

@@ -10,6 +10,7 @@ use proto::{op, v1};
 use super::form::{Form, answer};
 use super::{Visit, link};
 use crate::frame::Frame;
+use crate::language::{Phrase, t};
 use crate::visitor::{Answer, see_other};
 
 const PAGE: u32 = 50;
@@ -139,17 +140,17 @@ impl ManagedPerson {
     }
 
     /// Returns how the person logs in to the pages, or why not.
-    pub fn login(&self) -> &'static str {
+    pub fn login(&self) -> Phrase {
         let person = &self.person;
         match person.state {
-            PersonState::Erasing => "being erased",
-            PersonState::Missing => "has left",
-            _ if person.blocked => "blocked",
-            _ if !person.issuer.is_empty() => "Single sign-on",
-            _ if person.has_password => "Own password",
-            _ if self.is_invited => "Invited",
-            _ if person.has_sip_password || person.supplied => "Phone password",
-            _ => "Not set up",
+            PersonState::Erasing => t("admin-people-erasing"),
+            PersonState::Missing => t("admin-has-left"),
+            _ if person.blocked => t("admin-people-blocked"),
+            _ if !person.issuer.is_empty() => t("admin-people-single-sign-on"),
+            _ if person.has_password => t("admin-people-own-password"),
+            _ if self.is_invited => t("admin-people-invited"),
+            _ if person.has_sip_password || person.supplied => t("admin-people-phone-password"),
+            _ => t("admin-people-no-login"),
         }
     }
 }

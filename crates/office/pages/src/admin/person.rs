@@ -5,7 +5,7 @@ use api::features::conditions::unchanged_since;
 use api::features::people::record;
 use api::rest::person_export::export_person;
 use askama::Template;
-use catalogue::PersonTextKind;
+use catalogue::{PersonText, PersonTextKind};
 use http_api::json;
 use placement::PresentityKey;
 use proto::{Precondition, v1};
@@ -14,6 +14,7 @@ use super::form::{Done, Form, Outcome, answer};
 use super::people::ManagedPerson;
 use super::{Editor, Visit, missing, texts};
 use crate::frame::Frame;
+use crate::language::{Phrase, t};
 use crate::view::Moment;
 use crate::visitor::{Answer, Fields};
 
@@ -69,11 +70,11 @@ struct MergePage {
 }
 
 impl MergePage {
-    fn entries(&self) -> [(&'static str, &json::Person); 3] {
+    fn entries(&self) -> [(Phrase, &json::Person); 3] {
         [
-            ("This entry", &self.person),
-            ("The other entry", &self.other),
-            ("After the merge", &self.merged.person),
+            (t("admin-merge-this"), &self.person),
+            (t("admin-merge-other"), &self.other),
+            (t("admin-merge-after"), &self.merged.person),
         ]
     }
 }
@@ -163,8 +164,7 @@ impl Editor for PersonEditor {
         match fields.get("do") {
             "invite" => {
                 let code = service.credentials.invite(caller, &address).await?.secret;
-                let notice =
-                    "Send this link to the person. It works once, within 7 days, and is not shown again.";
+                let notice = t("admin-person-invited");
                 let mut form = Form::noting(notice);
                 form.secret = format!("{}/invitation?code={code}", visit.visitor.base_url());
                 form.warning = service.credentials.account_warning_for(address.as_str()).await;
@@ -200,8 +200,8 @@ impl Editor for PersonEditor {
             "merge" => {
                 let (other, _) = preview_merge(visit, &address).await?;
                 if other.id != fields.get("other") {
-                    let error = format!("{} has another holder than in the preview", other.address);
-                    return Err(ApiError::conflict(error, "read the preview again; nothing was changed"));
+                    let error = t("admin-merge-other-holder").with("address", &other.address);
+                    return Err(ApiError::conflict(error, t("admin-merge-read-again")));
                 }
                 let merge = json::MergeWith { with: other.address, preview: false };
                 let merged = json::Merged::from(
@@ -261,6 +261,16 @@ async fn other_entry(visit: &Visit, own: &PresentityKey) -> ApiResult<String> {
     }
 }
 
+/// Returns the label of a field. A text without a translation keeps its English label.
+fn label_of(field: &PersonText) -> String {
+    String::from(match field.key {
+        "name" => t("admin-name"),
+        "department" => t("admin-department"),
+        "email" => t("admin-mail"),
+        _ => return field.label.to_owned(),
+    })
+}
+
 fn other_numbers(person: &json::Person) -> String {
     let own_domain = format!("@{}", catalogue::domain_of(&person.address));
     // Another text without its domain could be read as a range, or as a number with separators.
@@ -278,12 +288,12 @@ async fn holder(visit: &Visit, fields: &Fields) -> ApiResult<PresentityKey> {
     let details = service.people.get(caller, &service.addresses.user_for(caller, of)?).await?;
     let person = record(&details).ok_or_else(|| missing("person", of))?;
     if u64::from_str_radix(fields.get("id"), 16) != Ok(person.id) {
-        let error = format!("{of} has another holder than when the page was opened");
-        return Err(ApiError::conflict(error, "open the person again; nothing was changed"));
+        let error = t("admin-person-other-holder").with("address", of);
+        return Err(ApiError::conflict(error, t("admin-person-open-again")));
     }
     if fields.all("revision").any(|shown| shown.parse() != Ok(person.revision)) {
-        let error = format!("{of} has been changed since the page was opened");
-        return Err(ApiError::conflict(error, "open the person again; nothing was changed"));
+        let error = t("admin-person-changed").with("address", of);
+        return Err(ApiError::conflict(error, t("admin-person-open-again")));
     }
     Ok(PresentityKey::restored(&person.address))
 }

@@ -13,22 +13,27 @@ use http_api::json;
 use super::form::{Done, Form, Outcome, answer};
 use super::{Editor, Scope, Visit, login, texts};
 use crate::frame::Frame;
+use crate::language::{Phrase, t};
 use crate::view::short;
 use crate::visitor::{Answer, Fields};
 
 const PATH: &str = "/admin/rules";
-const AUDIENCES: [(&str, &str); 3] =
-    [("colleagues", "All colleagues"), ("everybody", "Everybody"), ("named", "Certain people")];
-/// The handling, and after a colon what the rule shows.
+/// Each with the id of its label.
+const AUDIENCES: [(&str, &str); 3] = [
+    ("colleagues", "admin-rules-colleagues"),
+    ("everybody", "admin-rules-everybody"),
+    ("named", "admin-rules-named"),
+];
+/// The handling, and after a colon what the rule shows; each with the id of its label.
 const EFFECTS: [(&str, &str); 8] = [
-    ("allow:everything", "Status and note"),
-    ("allow:everything, location", "Status, note and location"),
-    ("allow:availability, activities", "The status, without the note"),
-    ("allow:availability", "Only whether the person is reachable"),
-    ("confirm", "Nothing until the person agrees"),
-    ("polite-block", "Always “unavailable”"),
-    ("block", "Nothing: they are refused"),
-    ("allow:own-calls", "Their own calls, so that an app can take a call over"),
+    ("allow:everything", "admin-rules-sees-note"),
+    ("allow:everything, location", "admin-rules-sees-location"),
+    ("allow:availability, activities", "admin-rules-sees-status"),
+    ("allow:availability", "admin-rules-sees-reachable"),
+    ("confirm", "admin-rules-sees-after-consent"),
+    ("polite-block", "admin-rules-sees-unavailable"),
+    ("block", "admin-rules-refused"),
+    ("allow:own-calls", "admin-rules-sees-own-calls"),
 ];
 
 /// `rule` in the query is the id of the rule in the form; without it the form adds a rule.
@@ -89,10 +94,7 @@ impl Editor for RulesEditor {
             _ => visit.with_names_resolved(&domain, fields.get("watchers")).await?,
         };
         if watchers.is_empty() {
-            return Err(ApiError::bad_request(
-                "the rule names no people",
-                "enter their extensions or addresses",
-            ));
+            return Err(ApiError::bad_request(t("admin-rules-no-people"), t("admin-rules-enter-people")));
         }
         let mut effect = fields.get("effect").split(':');
         let handling = json::RuleHandling::from(effect.next().unwrap_or_default());
@@ -167,17 +169,21 @@ impl Rule {
         }
     }
 
-    fn title(&self) -> &str {
+    fn title(&self) -> String {
         if self.watchers.is_empty() {
-            label_in(&AUDIENCES, self.audience).unwrap_or_default()
+            label_in(&AUDIENCES, self.audience).map(String::from).unwrap_or_default()
         } else {
-            &self.watchers
+            self.watchers.clone()
         }
     }
 
-    fn effect_label(&self) -> &str {
+    fn effect_label(&self) -> String {
         let shows = self.effect.trim_start_matches("allow:");
-        label_in(&EFFECTS, &self.effect).unwrap_or(if shows.is_empty() { "Nothing" } else { shows })
+        match label_in(&EFFECTS, &self.effect) {
+            Some(label) => label.into(),
+            None if shows.is_empty() => t("admin-rules-sees-nothing").into(),
+            None => shows.to_owned(),
+        }
     }
 
     /// Returns whether the API or XCAP has given the rule an effect that the form must offer too, in order to keep it.
@@ -190,6 +196,6 @@ impl Rule {
     }
 }
 
-fn label_in(table: &[(&str, &'static str)], name: &str) -> Option<&'static str> {
-    table.iter().find(|(known, _)| *known == name).map(|(_, label)| *label)
+fn label_in(table: &[(&str, &'static str)], name: &str) -> Option<Phrase> {
+    table.iter().find(|(known, _)| *known == name).map(|(_, label)| t(label))
 }

@@ -6,6 +6,7 @@ use api::error::{ApiError, ApiResult};
 use presence::status::Status;
 use serde_json::{Map, Value};
 
+use crate::language::{Phrase, t};
 use crate::view::label;
 use crate::visitor::Fields;
 
@@ -14,8 +15,10 @@ pub type Settings = Map<String, Value>;
 pub struct Setting {
     /// A dot leads into an object: `ami.server`.
     pub path: &'static str,
-    pub label: &'static str,
-    pub hint: &'static str,
+    /// The id of a text.
+    label: &'static str,
+    /// The id of a text; empty if the field has no hint.
+    hint: &'static str,
     pub kind: Kind,
 }
 
@@ -30,7 +33,7 @@ pub enum Kind {
     Json,
     /// `true` or nothing.
     Flag,
-    /// One of these values, each with its label.
+    /// One of these values, each with the id of its label.
     Choice(&'static [(&'static str, &'static str)]),
     /// A list of statuses, with a checkbox for each.
     Statuses,
@@ -40,7 +43,7 @@ pub enum Kind {
 
 /// The fields under one heading, each with its stored value.
 pub struct Section {
-    pub title: &'static str,
+    pub title: Phrase,
     pub fields: Vec<(&'static Setting, String)>,
 }
 
@@ -49,6 +52,7 @@ pub const fn setting(path: &'static str, label: &'static str, hint: &'static str
 }
 
 impl Section {
+    /// `title` is the id of a text.
     pub fn of(title: &'static str, table: &'static [Setting], stored: &Settings) -> Section {
         let stored = Value::Object(stored.clone());
         let text = |setting: &Setting| match stored.pointer(&format!("/{}", setting.path.replace('.', "/"))) {
@@ -58,7 +62,7 @@ impl Section {
             Some(Value::Array(items)) => items.iter().map(plain).collect::<Vec<_>>().join(", "),
             Some(value) => plain(value),
         };
-        Section { title, fields: table.iter().map(|setting| (setting, text(setting))).collect() }
+        Section { title: t(title), fields: table.iter().map(|setting| (setting, text(setting))).collect() }
     }
 
     pub fn is_used(&self) -> bool {
@@ -104,6 +108,14 @@ impl Setting {
         format!("set.{}", self.path)
     }
 
+    pub fn label(&self) -> Phrase {
+        t(self.label)
+    }
+
+    pub fn hint(&self) -> String {
+        if self.hint.is_empty() { String::new() } else { t(self.hint).into() }
+    }
+
     /// Returns the names and the labels of the checkboxes.
     pub fn statuses(&self) -> Vec<(&'static str, String)> {
         let is_offered = |status: &Status| self.kind == Kind::Statuses || *status != Status::Available;
@@ -130,8 +142,11 @@ impl Setting {
     fn value(&self, fields: &Fields) -> ApiResult<Option<Value>> {
         let field = self.field();
         let typed = fields.get(&field);
-        let invalid = |error| {
-            ApiError::bad_request(format!("the field {:?} is not JSON ({error})", self.label), "correct it")
+        let invalid = |error: serde_json::Error| {
+            ApiError::bad_request(
+                t("admin-settings-not-json").with("field", self.label()).with("cause", error),
+                t("admin-settings-correct"),
+            )
         };
         Ok(Some(match self.kind {
             _ if typed.is_empty() => return Ok(None),

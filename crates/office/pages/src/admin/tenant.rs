@@ -15,6 +15,7 @@ use verdict::TenantFindingKind;
 use super::form::{Done, Form, Outcome, answer};
 use super::{Editor, Visit, customer, link, missing, taken, texts};
 use crate::frame::Frame;
+use crate::language::t;
 use crate::visitor::{Answer, Fields, explained};
 
 const COMPANY: &str = "/admin/tenant";
@@ -86,6 +87,7 @@ impl Editor for TenantEditor {
         // The forms must stay usable while the health cannot be read.
         let report = HealthReport::read(visit.service(), visit.caller()).await;
         let findings = report.map(|report| report.findings(&shown)).unwrap_or_default();
+        let findings = findings.into_iter().map(|finding| in_words_of_office(finding, &shown)).collect();
         answer(form, |form| CompanyPage {
             frame: visit.visitor.frame(),
             form,
@@ -124,6 +126,35 @@ impl Editor for TenantEditor {
         let domain = saved.and_then(|tenant| tenant.domains.into_iter().next()).unwrap_or_default();
         Ok(Outcome::done(Done::Saved, path, &[("name", name), ("domain", &domain)]))
     }
+}
+
+/// Words a finding by its kind. Where only the English text of the API has the details, the new text quotes that text.
+fn in_words_of_office(finding: json::TenantFinding, shown: &v1::ShownTenant) -> json::TenantFinding {
+    let kind = TenantFindingKind::ALL.into_iter().find(|kind| finding.kind == kind.name());
+    let (Some(kind), Some(tenant)) = (kind, &shown.tenant) else { return finding };
+    let text = match kind {
+        TenantFindingKind::PbxFailing => t("admin-company-pbx-failing").with("text", &finding.text),
+        TenantFindingKind::DeliveryFailing => t("admin-company-delivery-failing").with("text", &finding.text),
+        TenantFindingKind::Unvouched => {
+            t("admin-company-unvouched").with("text", &finding.text).with("cause", &finding.remedy)
+        }
+        TenantFindingKind::ConnectorFailing => {
+            t("admin-company-connector-failing").with("text", &finding.text)
+        }
+        TenantFindingKind::Suspended if tenant.standing() == v1::TenantStanding::Removing => {
+            t("admin-company-removing").with("name", &tenant.name)
+        }
+        TenantFindingKind::Suspended => t("admin-company-suspended").with("name", &tenant.name),
+        TenantFindingKind::PeopleLimit => {
+            t("admin-company-at-limit").with("name", &tenant.name).with("max", tenant.max_people)
+        }
+        TenantFindingKind::OpenQuestions => t("admin-company-questions").count(shown.questions),
+        TenantFindingKind::Unpaired => t("admin-company-unpaired")
+            .with("people", shown.unpaired_people)
+            .with("numbers", shown.unpaired_entries),
+    };
+    // Each of these texts ends with its remedy.
+    json::TenantFinding { text: text.into(), remedy: String::new(), ..finding }
 }
 
 async fn list(visit: &Visit, form: Form, all: Vec<v1::ShownTenant>) -> Answer {

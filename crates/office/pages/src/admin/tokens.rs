@@ -9,45 +9,32 @@ use proto::v1::{self, Role};
 use super::form::{Done, Form, Outcome, answer};
 use super::{Editor, Visit};
 use crate::frame::Frame;
+use crate::language::{Phrase, t};
 use crate::view::Moment;
 use crate::visitor::{Answer, Fields};
 
 /// The tokens that the page shows, the newest first.
 const MAX_TOKENS: usize = 500;
+/// The attribute of a SCIM user that has the extension.
+const SCIM_EXTENSION: &str = "phoneNumbers[type eq \"extension\"].value";
 /// The least rights first.
 static PURPOSES: [Purpose; 8] = [
-    Purpose { role: Role::Screen, title: "Screen", rights: "Shows who is available, and changes nothing." },
-    Purpose {
-        role: Role::User,
-        title: "One person",
-        rights: "Lets a program read and set the status of one person.",
-    },
+    Purpose { role: Role::Screen, title: "admin-tokens-screen", rights: "admin-tokens-screen-rights" },
+    Purpose { role: Role::User, title: "admin-tokens-user", rights: "admin-tokens-user-rights" },
     Purpose {
         role: Role::Reception,
-        title: "Reception desk",
-        rights: "Sees everybody, and sets their statuses.",
+        title: "admin-tokens-reception",
+        rights: "admin-tokens-reception-rights",
     },
-    Purpose {
-        role: Role::Pbx,
-        title: "Dialplan",
-        rights: "Lets the PBX ask where a call goes, and set a status from a voice menu.",
-    },
-    Purpose {
-        role: Role::Scim,
-        title: "Directory sync",
-        rights: "Adds, changes and blocks people, and does nothing else.",
-    },
-    Purpose {
-        role: Role::Usage,
-        title: "Invoices",
-        rights: "Reads the usage of all customers, and nothing else.",
-    },
+    Purpose { role: Role::Pbx, title: "admin-tokens-pbx", rights: "admin-tokens-pbx-rights" },
+    Purpose { role: Role::Scim, title: "admin-tokens-scim", rights: "admin-tokens-scim-rights" },
+    Purpose { role: Role::Usage, title: "admin-tokens-usage", rights: "admin-tokens-usage-rights" },
     Purpose {
         role: Role::Administrator,
-        title: "Administration",
-        rights: "Does all that an administrator can do.",
+        title: "admin-tokens-administrator",
+        rights: "admin-tokens-administrator-rights",
     },
-    Purpose { role: Role::Operator, title: "Operation", rights: "Does everything, for all customers." },
+    Purpose { role: Role::Operator, title: "admin-tokens-operator", rights: "admin-tokens-operator-rights" },
 ];
 
 /// `for` in the query is the role of a new token; without it the page offers the roles.
@@ -61,7 +48,7 @@ pub struct ScimEditor;
 struct TokensPage<'a> {
     frame: Frame,
     form: Form,
-    title: &'static str,
+    title: Phrase,
     /// Only on the page of SCIM.
     scim_url: Option<String>,
     is_operator: bool,
@@ -74,7 +61,7 @@ struct TokensPage<'a> {
     scopes: Vec<String>,
 }
 
-/// A role, in the words of the page.
+/// A role, with the ids of its texts.
 struct Purpose {
     role: Role,
     title: &'static str,
@@ -84,7 +71,7 @@ struct Purpose {
 struct Token {
     id: String,
     name: String,
-    purpose: &'static str,
+    purpose: String,
     scope: String,
     sees_colleagues: bool,
     sees_notes: bool,
@@ -141,7 +128,7 @@ async fn show(visit: &Visit, form: Form, scim_url: Option<String>) -> Answer {
     answer(form, |form| TokensPage {
         frame: visit.visitor.frame(),
         form,
-        title: if is_for_scim { "Directory sync" } else { "Tokens" },
+        title: if is_for_scim { t("admin-tokens-scim") } else { t("admin-tokens-title") },
         scim_url,
         is_operator: visit.is_operator(),
         search,
@@ -183,7 +170,12 @@ async fn change(visit: &Visit, fields: &Fields, path: &str) -> ApiResult<Outcome
         let warning = service.credentials.tokens_left_by(caller, catalogue::Maker::Token(&revoked.key)).await;
         return Ok(Outcome::warned(Done::Revoked, &warning, path, &[]));
     }
-    let unknown = || ApiError::bad_request(format!("{:?} is no role", fields.get("role")), "choose one");
+    let unknown = || {
+        ApiError::bad_request(
+            t("admin-tokens-no-role").with("role", fields.get("role")),
+            reasons::use_buttons(),
+        )
+    };
     let role = catalogue::role_of(fields.get("role")).ok_or_else(unknown)?;
     let scope = match fields.get("scope") {
         user if role == Role::User && !user.is_empty() => {
@@ -194,7 +186,7 @@ async fn change(visit: &Visit, fields: &Fields, path: &str) -> ApiResult<Outcome
     let ends = match fields.get("ends") {
         "" => 0,
         // 0 would mean no end.
-        day => time("Last day", day, DayEdge::End)?.max(1),
+        day => time(&t("admin-tokens-last-day").to_string(), day, DayEdge::End)?.max(1),
     };
     let credential = v1::Pass {
         name: fields.get("name").to_owned(),
@@ -207,11 +199,19 @@ async fn change(visit: &Visit, fields: &Fields, path: &str) -> ApiResult<Outcome
     };
     // The page shows the end of the token in its list.
     let (new, _) = service.credentials.add_token(caller, credential).await?;
-    let notice = format!("Copy the token “{}” now. It is not shown again.", new.credential.name);
+    let notice = t("admin-tokens-copy").with("name", &new.credential.name).to_string();
     Ok(Outcome::secret(notice, new.secret))
 }
 
 impl Purpose {
+    fn title(&self) -> Phrase {
+        t(self.title)
+    }
+
+    fn rights(&self) -> Phrase {
+        t(self.rights)
+    }
+
     fn name(&self) -> &'static str {
         catalogue::role_name(self.role)
     }
@@ -222,7 +222,7 @@ impl Token {
         let purpose = PURPOSES.iter().find(|purpose| purpose.role == credential.role());
         Token {
             id: catalogue::credential_id(&credential),
-            purpose: purpose.map_or("", |purpose| purpose.title),
+            purpose: purpose.map(|purpose| purpose.title().to_string()).unwrap_or_default(),
             name: credential.name,
             scope: if credential.address.is_empty() { credential.scope } else { credential.address },
             sees_colleagues: credential.sees_colleagues,

@@ -5,6 +5,7 @@ use axum::body::{Body, Bytes};
 use futures_util::FutureExt;
 use multer::Multipart;
 
+use crate::language::t;
 use crate::session::escape;
 
 /// A preview has one or two fields for each of its rows, columns and missing people.
@@ -28,7 +29,7 @@ pub struct Upload {
 
 impl Upload {
     pub fn parse(content_type: &str, body: Bytes) -> ApiResult<Upload> {
-        let unreadable = || ApiError::bad_request("the form is not complete", "send it again from the page");
+        let unreadable = || ApiError::bad_request(t("admin-upload-incomplete"), t("admin-upload-again"));
         // The whole body is in memory, so the parser never waits.
         Upload::read(content_type, body).now_or_never().flatten().ok_or_else(unreadable)
     }

@@ -335,7 +335,7 @@ login-title = Anmelden
 login-expired = Ihre Sitzung ist beendet. Melden Sie sich erneut an, um fortzufahren.
 login-with-company = Mit Ihrem Firmenkonto
 login-company = Ihre Adresse oder Ihre Firma
-login-single-sign-on = Single Sign-on
+login-single-sign-on = Firmen-Anmeldung
 login-other-account = Mit einem anderen Konto
 login-onward = Weiter zur Anmeldung Ihrer Firma
 login-with-password = Mit einem Passwort
@@ -383,7 +383,7 @@ account-session = Von { $origin }, per { $how }
 account-by-password = Passwort
 account-by-phone = Telefonpasswort
 account-by-invitation = Einladung
-account-by-single-sign-on = Single Sign-on
+account-by-single-sign-on = Firmen-Anmeldung
 account-this-browser = Dieser Browser
 account-end = Beenden
 account-sessions-hint = Eine Sitzung endet nach 12 Stunden von selbst.
@@ -419,12 +419,12 @@ refusal-login-blocked = Sie sind gesperrt, oder zu Ihrer Adresse gibt es kein Te
 refusal-login-ask = wenden Sie sich an Ihren Administrator
 refusal-login-overloaded = es werden gerade zu viele Anmeldungen geprüft
 refusal-login-in-seconds = versuchen Sie es in einigen Sekunden erneut
-refusal-login-no-issuer = für diesen Namen ist kein Single Sign-on eingerichtet
+refusal-login-no-issuer = für diesen Namen ist keine Firmen-Anmeldung eingerichtet
 refusal-login-ambiguous = aus dieser E-Mail-Adresse geht Ihre Firma nicht hervor
 refusal-login-name-company = geben Sie Ihre Adresse oder den Namen Ihrer Firma ein oder melden Sie sich mit einem Passwort an
 refusal-login-unmatched = die Antwort des Anmeldedienstes gehört zu keiner Anmeldung, die dieser Browser in den letzten 10 Minuten begonnen hat
 refusal-login-begin-again = beginnen Sie die Anmeldung von vorn
-refusal-login-provider = Single Sign-on ist fehlgeschlagen
+refusal-login-provider = die Firmen-Anmeldung ist fehlgeschlagen
 refusal-login-try-again = versuchen Sie es erneut
 refusal-login-show-text = schlägt auch das fehl, zeigen Sie diesen Text Ihrem Administrator
 refusal-login-unverified = der Anmeldedienst kennt Sie, nennt aber keine bestätigte E-Mail-Adresse
@@ -442,7 +442,7 @@ refusal-login-phone-password-closed = diese Durchwahl gehört vielleicht einer a
 refusal-login-ask-to-allow = verwenden Sie Ihr Passwort für diese Seiten oder bitten Sie einen Administrator oder Ihren Anbieter um die Freigabe
 refusal-login-use-password = verwenden Sie Ihr Passwort für diese Seiten oder bitten Sie Ihren Administrator um eine Einladung
 refusal-login-no-passwords = Ihre Firma lässt hier keine Passwörter zu
-refusal-login-use-single-sign-on = verwenden Sie Single Sign-on
+refusal-login-use-single-sign-on = verwenden Sie die Firmen-Anmeldung
 refusal-login-token = zu einem Token gehört kein Konto
 refusal-login-wrong-of-phone = der Benutzername oder das Passwort ist falsch
 
@@ -565,7 +565,7 @@ tile-too-many = zu viele offene Anzeigen
 wall-title = Wandanzeige
 wall-search-hint = Name, Status oder Notiz suchen
 wall-people = Personen
-wall-parking = Parkpositionen
+wall-parking = Parkplätze
 wall-full = Vollbild
 wall-other = Andere Personen
 wall-unknown = Nicht angezeigt, weil nicht genau eine Person so heißt:
@@ -767,3 +767,911 @@ refusal-operator-field = `{ $field }` gilt nur für eine Telefonanlage, die der 
 refusal-operator-state = den Zustand des Clusters sieht nur der Betreiber
 refusal-put-calendar = `PUT /v1/calendars/{ $uri }` legt einen an
 refusal-find-people = `GET /v1/people?search=` findet Personen, und `POST /v1/people` legt eine Person an
+
+## Administration: the tabs, and the words of several pages
+
+admin-tab-directory = Verzeichnis
+admin-tab-import = Import
+admin-tab-invitations = Einladungen
+admin-tab-chart = Tag und Woche
+admin-tab-pbx = Telefonanlage
+admin-tab-lists = Listen
+admin-tab-rules = Sichtbarkeit
+admin-tab-why = Wer sieht was
+admin-tab-subscriptions = Abonnements
+admin-tab-connectors = Konnektoren
+admin-tab-login = Anmeldung
+admin-tab-scim = Verzeichnisabgleich
+admin-tab-tokens = Tokens
+admin-tab-overview = Übersicht
+admin-tab-cluster = Cluster
+admin-tabs = Seiten dieses Bereichs
+admin-save = Speichern
+admin-cancel = Abbrechen
+admin-name = Name
+admin-person = Person
+admin-saved = Gespeichert.
+admin-domain = Domain
+admin-show = Anzeigen
+admin-department = Abteilung
+admin-mail = E-Mail-Adresse
+admin-extension = Durchwahl
+admin-number = Nummer
+admin-no-number = keine Nummer
+admin-role = Rolle
+admin-has-left = ausgeschieden
+admin-of-domain = { $title } von { $domain }
+
+## Administration: the notice after a change
+
+admin-done-removed = Entfernt.
+admin-done-revoked = Das Token ist widerrufen, und jeder Server lehnt es ab.
+admin-done-logged-out = Abgemeldet.
+admin-done-reset = Die Anmeldung ist zurückgesetzt, und alle Sitzungen sind beendet. Senden Sie eine neue Einladung.
+admin-done-erased = Die Person ist gelöscht. Die Adresse kann neu vergeben werden.
+admin-done-at-pbx = Die Person ist gelöscht. Entfernen Sie die Durchwahl auch in der Telefonanlage; sonst sieht die nächste Person mit dieser Durchwahl die Anrufe, die bis dahin eingehen.
+admin-done-erasing = Die Person wird gelöscht. Die Adresse ist frei, sobald die Person nicht mehr in dieser Liste steht.
+admin-done-returning = Die Daten der Person sind gelöscht, aber das Konto steht noch in der Kontendatei oder der Kontenverwaltung. Die Person wird daher wieder erscheinen. Entfernen Sie das Konto dort.
+admin-done-unchecked = Die Person ist gelöscht, aber die Kontenverwaltung hat nicht geantwortet. Steht das Konto noch dort, erscheint die Person wieder.
+admin-done-renumbered = Die Durchwahl ist geändert. Geben Sie dem Telefon die neue Nummer und ein neues Passwort, hier oder dort, wo sein Konto verwaltet wird. Nach einem Tausch gilt das für beide Telefone.
+admin-done-merged = Die beiden Einträge sind jetzt eine Person.
+
+## Administration: clauses of refusals, without a full stop
+
+admin-no-single-person = { $name } ist nicht der Name genau einer Person
+admin-write-extension = geben Sie die Durchwahl oder die Adresse ein
+admin-no-zone = { $value } ist keine Zeitzone
+admin-write-zone = schreiben Sie zum Beispiel Europe/Berlin
+admin-no-date = { $value } ist kein Datum
+admin-write-date = schreiben Sie zum Beispiel 2026-03-01
+admin-taken = { $what ->
+    [list] die Liste { $name } gibt es bereits
+    [connector] den Konnektor { $name } gibt es bereits
+   *[other] { $name } gibt es bereits
+    }
+admin-taken-remedy = { $what ->
+    [list] wählen Sie einen anderen Namen, oder öffnen Sie diese Liste
+    [connector] wählen Sie einen anderen Namen, oder öffnen Sie diesen Konnektor
+   *[other] wählen Sie einen anderen Namen, oder öffnen Sie diesen Eintrag
+    }
+admin-missing = { $what ->
+    [person] die Person { $name } gibt es nicht
+    [department] die Abteilung { $name } gibt es nicht
+    [connector] den Konnektor { $name } gibt es nicht
+    [domain] die Domain { $name } gibt es nicht
+   *[other] { $name } gibt es nicht
+    }
+admin-missing-cause = vielleicht wurde der Eintrag entfernt
+admin-outdated = es wurde nichts gespeichert, weil dieser Eintrag seit dem Öffnen der Seite geändert oder entfernt wurde
+admin-outdated-remedy = öffnen Sie den Eintrag erneut und wiederholen Sie Ihre Änderung
+
+## Administration: the list of people
+
+admin-people-questions = { $count ->
+    [one] 1 offene Frage
+   *[other] { $count } offene Fragen
+    }
+admin-people-unpaired = { $count } ohne Nummer
+admin-people-search-hint = Name, Nummer oder E-Mail-Adresse
+admin-person-new = Person hinzufügen
+admin-people-none = Es gibt noch keine Personen
+admin-people-none-hint = Übernehmen Sie die Personen aus einer Personalliste oder der Telefonanlage, oder lassen Sie sie von Entra oder Okta aktuell halten.
+admin-import-title = Personen importieren
+admin-people-sync = Verzeichnisabgleich einrichten
+admin-people-phone = Telefon
+admin-people-login = Anmeldung
+admin-people-question = offene Frage
+admin-people-other-number = andere Nummer gemeldet
+admin-people-registered = verbunden
+admin-people-pages = Seiten der Liste
+admin-people-previous = Zurück
+admin-people-next = Weiter
+admin-people-range = { $first } bis { $last } von { $count }
+admin-people-doubles = Doppelte Einträge suchen
+admin-people-erasing = wird gelöscht
+admin-people-blocked = gesperrt
+admin-people-single-sign-on = Firmen-Anmeldung
+admin-people-own-password = Eigenes Passwort
+admin-people-invited = Eingeladen
+admin-people-phone-password = Telefonpasswort
+admin-people-no-login = Nicht eingerichtet
+
+## Administration: one person
+
+admin-person-unapplied = Ihr Benutzerverzeichnis nennt für diese Person die Nummer { $number }. Sie wird nicht übernommen, weil die Nummern aus der Telefonanlage oder den Konten stammen oder weil jemand anderes sie hat.
+admin-person-uses-issuer = Die Person verwendet die Firmen-Anmeldung bei { $issuer }.
+admin-person-end-session = Sitzung von { $origin } vom { $time } beenden
+admin-person-session = Von { $origin }
+admin-person-status = Status und Weiterleitungen
+admin-person-erasing = Diese Person wird gerade gelöscht.
+admin-person-no-account = Der Anbieter hat für diese Person kein Konto mehr.
+admin-person-not-listed = Die Personalliste, der Verzeichnisabgleich oder die Telefonanlage enthält diese Person nicht mehr.
+admin-person-hidden = Kollegen sehen die Person nicht. Die Daten bleiben erhalten, bis sie gelöscht werden.
+admin-person-returns = Ein Import, der die Person enthält, holt sie zurück.
+admin-person-question = Zu dieser Person ist eine Frage offen; das Telefonpasswort gilt daher für diese Seiten möglicherweise nicht.
+admin-person-answer = Frage beantworten
+admin-person-closed = Eine andere Person kennt möglicherweise das Telefonpasswort dieser Durchwahl, daher gilt es für diese Seiten nicht. Ändern Sie das Passwort, oder stellen Sie sicher, dass nur diese Person es kennt.
+admin-person-allow = Telefonpasswort wieder zulassen
+admin-person-details = Angaben
+admin-person-supplied = Das Konto dieser Person beim Anbieter überschreibt Name, Abteilung, E-Mail-Adresse und Nummern, soweit es diese enthält.
+admin-person-synced = Ändern Sie Name, Abteilung und E-Mail-Adresse in Ihrem Benutzerverzeichnis. Der Verzeichnisabgleich überschreibt sie hier.
+admin-person-numbers = Weitere Nummern
+admin-person-numbers-hint = etwa die vollständige Rufnummer, mit Kommas getrennt
+admin-person-confirm-own = Das sind Sie selbst. Möchten Sie Ihren eigenen Zugang zur Verwaltung aufgeben?
+admin-person-user = Benutzer
+admin-person-reception = Empfang
+admin-person-administrator = Administrator
+admin-person-keep-password = leer lassen, um es zu behalten
+admin-person-password-hint = das SIP-Passwort, sofern nicht die Telefonanlage es prüft
+admin-person-ends-invitations = Eine Sperre oder eine niedrigere Rolle beendet die offenen Einladungen, die dieser Administrator erstellt hat. Senden Sie sie danach erneut.
+admin-person-blocked = Gesperrt
+admin-person-blocked-hint = keine Anmeldung und keine Weiterleitungen; um Anrufe zu verhindern, sperren Sie die Durchwahl auch in der Telefonanlage
+admin-person-blocked-provider = keine Anmeldung; Telefone sperrt der Anbieter, der auch ihre Passwörter ändert
+admin-person-more = Weitere Einstellungen für Telefone
+admin-person-user-name = Benutzername im Telefon
+admin-person-user-name-hint = falls er nicht die Durchwahl ist
+admin-person-is-pbx = Dies ist eine Telefonanlage, die die Anrufe aller Personen melden darf
+admin-person-remove-password = Telefonpasswort entfernen
+admin-person-add = Person hinzufügen
+admin-person-login = Anmeldung auf diesen Seiten
+admin-person-cannot-log-in = Die Person kann sich nicht anmelden.
+admin-person-has-password = Die Person hat ein Passwort festgelegt.
+admin-person-has-phone-password = Die Person hat nur das Telefonpasswort.
+admin-person-no-login = Die Person hat noch keine Anmeldung eingerichtet.
+admin-person-invite = Einladungslink erstellen
+admin-person-confirm-reset = Anmeldung zurücksetzen? Die Person wird abgemeldet und braucht eine neue Einladung.
+admin-person-reset = Anmeldung zurücksetzen
+admin-person-reset-hint = Das Zurücksetzen meldet die Person ab und entfernt ihr Passwort für diese Seiten und ihre Firmen-Anmeldung. Telefone funktionieren weiter.
+admin-person-sessions = Angemeldet
+admin-person-no-sessions = Die Person ist nirgends angemeldet.
+admin-person-end-sessions = Alle Sitzungen beenden
+admin-person-phones = Durchwahl und Telefone
+admin-person-no-phones = Es ist kein Telefon verbunden.
+admin-person-renumber = Durchwahl ändern
+admin-person-new-extension = Neue Durchwahl
+admin-person-swap = Mit der Person tauschen, die sie hat
+admin-person-renumber-hint = Rolle, Anmeldung, Weiterleitungen und Plätze in Listen bleiben erhalten. Der Verlauf beider Durchwahlen wird gelöscht, die Person wird abgemeldet, und das Telefon braucht ein neues Passwort.
+admin-person-move = Auf diese Durchwahl umstellen
+admin-person-twice = Doppelt eingetragen?
+admin-person-other-entry = Der andere Eintrag dieser Person
+admin-person-other-entry-hint = Nummer, Name oder E-Mail-Adresse
+admin-person-preview-merge = Vorschau des Zusammenführens
+admin-person-data = Daten
+admin-person-data-hint = Der Export enthält alles, was über die Person gespeichert ist. Das Löschen entfernt diese Daten und gibt die Durchwahl frei.
+admin-person-export = Daten exportieren
+admin-person-erase = Person löschen …
+admin-person-invited = Senden Sie der Person diesen Link. Er gilt 7 Tage, lässt sich einmal verwenden und wird nicht noch einmal angezeigt.
+admin-person-other-holder = { $address } gehört einer anderen Person als beim Öffnen der Seite
+admin-person-changed = { $address } wurde seit dem Öffnen der Seite geändert
+admin-person-open-again = öffnen Sie die Person erneut; es wurde nichts geändert
+
+## Administration: merging and erasing
+
+admin-merge-this = Dieser Eintrag
+admin-merge-other = Der andere Eintrag
+admin-merge-after = Nach dem Zusammenführen
+admin-merge-other-holder = { $address } gehört einer anderen Person als in der Vorschau
+admin-merge-read-again = lesen Sie die Vorschau erneut; es wurde nichts geändert
+admin-merge-title = { $address } zusammenführen
+admin-merge-heading = Sind diese beiden Einträge eine Person?
+admin-merge-entry = Eintrag
+admin-merge-address = Adresse
+admin-merge-final = Das Zusammenführen lässt sich nicht rückgängig machen.
+admin-merge-button = Einträge zusammenführen
+admin-erase-title = { $address } löschen
+admin-erase-heading = { $name } löschen?
+admin-erase-returns = Der Anbieter hat noch ein Konto für diese Person. Sie wird daher wieder erscheinen, ohne die gelöschten Daten. Wenn die Person ausscheidet, lassen Sie zuerst dieses Konto entfernen.
+admin-erase-effect = Damit wird alles von { $address } entfernt: Status, Regeln, Weiterleitungen, Nachrichten, Kalender, Verlauf, Sitzungen und Plätze in Listen. Das lässt sich nicht rückgängig machen.
+admin-erase-button = Person löschen
+admin-erase-export = Zuerst die Daten exportieren
+
+## Administration: people who are listed twice
+
+admin-pairs-nothing = Es gibt nichts zuzuordnen. Personen ohne Nummer: { $count }.
+admin-pairs-people = Personen ohne Nummer: { $count }
+admin-pairs-hint = Nummern ohne Person: { $count }. Die Telefonanlage schreibt einen Namen vielleicht anders als Ihre Personalliste. Prüfen Sie jeden Vorschlag, oder geben Sie die Nummer der Person ein. Für eine Person mit einer Rolle gibt es keinen Vorschlag. Lassen Sie Personen ohne Telefon aus.
+admin-pairs-wrong-number = { $number } gehört nicht zu den Nummern ohne Person.
+admin-pairs-number-of = Nummer von { $name }
+admin-pairs-first = Die ersten { $count } werden angezeigt. Weitere folgen, sobald diese zusammengeführt sind. Sie können Einträge auch auf der Seite einer Person zusammenführen.
+admin-pairs-entry = Eintrag der Nummer
+admin-pairs-same = Dieselbe Person
+admin-pairs-no-suggestion = kein Vorschlag
+admin-pairs-merge = Zusammenführen
+admin-pairs-entries = Nummern ohne Person
+admin-pairs-effect = Die Nummer bleibt mit ihren Telefonen und ihrem Verlauf erhalten und bekommt die Anmeldungen beider Einträge und die höhere Rolle. Das Zusammenführen lässt sich nicht rückgängig machen.
+admin-pairs-merge-ticked = Markierte Personen zusammenführen
+admin-pairs-merge-all = Alle zusammenführen, die hier eine Nummer haben
+admin-pairs-shared = Gemeinsam genutzte E-Mail-Adressen
+admin-pairs-shared-hint = Für die Anmeldung und für Teams gilt eine E-Mail-Adresse nur für die eine Person, die sich damit anmeldet. Geben Sie den anderen eigene Adressen, oder führen Sie die Einträge derselben Person zusammen.
+admin-pairs-unchecked = es ist noch nichts zusammengeführt
+admin-pairs-check = prüfen Sie die Namen in der Spalte „Eintrag der Nummer“ und führen Sie dann erneut zusammen
+admin-pairs-merged = Zusammengeführte Paare: { $count }.
+
+## Administration: invitations
+
+admin-invitations-undecided = Ausgelassen, weil die Durchwahl inzwischen einer anderen Person gehören kann: { $count }.
+admin-invitations-without-mail = Personen ohne E-Mail-Adresse: { $count }. Auch sie stehen in der Datei, für einen gedruckten Brief.
+admin-invitations-limit = Eine Datei enthält höchstens { $count } Personen. Laden Sie für die nächsten eine weitere Datei herunter.
+admin-invitations-lead = Jede Person der Firma erhält einen Link, mit dem sie ein Passwort festlegt oder ihr Firmenkonto verbindet.
+admin-invitations-uninvited = Nicht eingeladen
+admin-invitations-with-login = Anmeldung eingerichtet
+admin-invitations-decide = Entscheiden, wem sie gehört
+admin-invitations-none = Niemand braucht eine Einladung. Hat jemand das Passwort vergessen, laden Sie die Person über die Liste der Personen ein.
+admin-invitations-many = Viele Personen auf einmal einladen
+admin-invitations-file = Sie erhalten eine Datei mit Namen, E-Mail-Adressen und Links für einen Serienbrief in Word, Outlook oder Thunderbird. Von hier wird keine E-Mail gesendet.
+admin-invitations-whom = Wen
+admin-invitations-again = Bereits Eingeladene einschließen. Ihre bisherigen Links werden ungültig.
+admin-invitations-hint = Ein Link gilt 7 Tage, lässt sich einmal verwenden und öffnet die Seiten dieser Person. Löschen Sie die Datei nach dem Versand.
+admin-invitations-button = Einladen und Datei herunterladen
+admin-invitations-all-invited = alle diese Personen haben eine Anmeldung oder eine offene Einladung
+admin-invitations-include = um verlorene Links zu ersetzen, schließen Sie die bereits Eingeladenen ein
+
+## Administration: the import
+
+admin-import-questions = Offene Fragen
+admin-import-preview = Vorschau des Imports
+admin-import-waiting = Änderungen, die auf eine Entscheidung warten
+admin-import-source = Wo sind Ihre Personen erfasst?
+admin-import-from-file = In einer Datei
+admin-import-from-file-hint = Excel, CSV oder ein Export
+admin-import-from-accounts = In den Konten
+admin-import-from-accounts-hint = von Ihrem Anbieter eingerichtet
+admin-import-from-pbx = In der Telefonanlage
+admin-import-from-pbx-hint = ihre Durchwahlen und Namen
+admin-import-file = Datei
+admin-import-domain-hint = der Durchwahlen
+admin-import-complete = Die Liste ist vollständig: anzeigen, wer fehlt
+admin-import-show-preview = Vorschau anzeigen
+admin-import-hint = Exporte aus Microsoft 365, Entra, Google, Outlook und gängigen Telefonanlagen können Sie unverändert verwenden. In einer eigenen Liste nennt die erste Zeile die Spalten, etwa Durchwahl, Name, Abteilung und E-Mail. Es ändert sich nichts, bevor Sie die Vorschau gesehen haben.
+admin-import-not-yet = Es ist noch nichts importiert, weil sich die Vorschau geändert hat oder Ihre Antwort braucht. Prüfen Sie sie und importieren Sie dann.
+admin-import-done = Der Import ist abgeschlossen: { $summary }.
+admin-import-slow = die Datei ist nicht innerhalb von { $count } Sek. angekommen
+admin-import-large = die Datei ist größer als { $count } MiB, oder ihre Übertragung wurde abgebrochen
+admin-import-slow-remedy = teilen Sie sie auf, oder verwenden Sie eine schnellere Verbindung
+admin-import-large-remedy = teilen Sie sie auf, oder senden Sie sie erneut
+admin-import-busy = es laufen gerade andere Importe; versuchen Sie es in einer Minute erneut
+admin-import-send-later = senden Sie die Datei später erneut
+admin-import-logged-out = die Anmeldung oder ihre Rechte sind während des Hochladens erloschen
+admin-import-log-in-again = melden Sie sich erneut an
+admin-import-other-file = dies ist nicht die Datei der Vorschau
+admin-import-other-file-remedy = lassen Sie sich zuerst die Vorschau dieser Datei anzeigen; es wurde nichts geändert
+admin-import-no-file = es ist keine Datei ausgewählt, oder die Datei ist leer
+admin-import-no-file-remedy = wählen Sie eine Datei mit Personen
+admin-import-stopping = der Server wird gerade beendet
+admin-upload-incomplete = das Formular ist unvollständig
+admin-upload-again = senden Sie es von der Seite aus erneut
+
+## Administration: the preview of an import
+
+admin-preview-refused = { $count ->
+    [one] 1 Eintrag ist abgelehnt, daher kann nichts importiert werden. Überspringen Sie ihn unten, oder korrigieren Sie die Liste.
+   *[other] { $count } Einträge sind abgelehnt, daher kann nichts importiert werden. Überspringen Sie sie unten, oder korrigieren Sie die Liste.
+    }
+admin-preview-example = z. B. { $value }
+admin-preview-disabled = Deaktivierte Konten und Gäste: { $count }
+admin-preview-missing = Nicht in der Liste: { $count }
+admin-preview-first = Die ersten { $count } werden angezeigt. Ihre Auswahl gilt für alle.
+admin-preview-left-out = { $count ->
+    [one] Abgelehnte Einträge und Änderungen stehen oben. 1 weiterer Eintrag wird nicht angezeigt.
+   *[other] Abgelehnte Einträge und Änderungen stehen oben. { $count } weitere Einträge werden nicht angezeigt.
+    }
+admin-preview-in-line = in Zeile { $line }
+admin-preview-of-line = Zeile { $line }
+admin-preview-erases = Der Import löscht { $people }. Das lässt sich nicht rückgängig machen.
+admin-preview-none-waits = Keine Änderung wartet auf eine Entscheidung.
+admin-preview-not-yet = Es ist noch nichts geändert.
+admin-preview-check = Bitte prüfen
+admin-preview-reading = Wie die Datei gelesen wird: Spalten und Zeichensatz
+admin-preview-reading-hint = Korrigieren Sie falsch erkannte Spalten. Ihre Auswahl gilt auch für die nächste Datei.
+admin-preview-encoding = Zeichensatz
+admin-preview-encoding-hint = ändern Sie ihn, wenn Buchstaben in Namen falsch aussehen
+admin-preview-disabled-hint = Diese Personen sind vielleicht ausgeschieden. Auch Besprechungsräume haben oft deaktivierte Konten: Behalten Sie diese.
+admin-preview-block = Diese Personen sperren
+admin-preview-missing-hint = Ausgeblendete Personen erscheinen nicht mehr im Verzeichnis und in Listen. Ihre Daten bleiben erhalten, und ein Import, der sie enthält, holt sie zurück.
+admin-preview-hide = Diese Personen ausblenden
+admin-preview-exception = Ausnahme
+admin-preview-keep = Behalten
+admin-preview-people = Personen in der Liste
+admin-preview-continue = Weiter unterhalb der Liste
+admin-preview-line = Zeile
+admin-preview-result = Ergebnis
+admin-preview-detail = Änderungen oder Grund
+admin-preview-skip = Überspringen
+admin-preview-another = Andere Person
+admin-preview-log-out = Mit dieser Auswahl meldet mich der Import ab, und mein Telefonpasswort gilt für diese Seiten möglicherweise nicht mehr. Trotzdem importieren.
+admin-preview-new-ids = Die Quelle hat neue Kennungen vergeben: Wer nur eine neue Kennung hat, ist dieselbe Person
+admin-preview-confirm = Mehr als ein Fünftel der Firma fehlt oder bekommt eine andere Durchwahl. Ich bestätige, dass die Liste stimmt.
+admin-preview-file-again = Wählen Sie dieselbe Datei erneut
+admin-preview-file-again-hint = sie ist zu groß, um in dieser Seite zu bleiben; der Import kann eine Minute dauern
+admin-preview-update = Vorschau aktualisieren
+admin-preview-save = Antworten speichern
+admin-preview-apply = Importieren
+admin-preview-restart = Neu beginnen
+admin-preview-result-add = Neu
+admin-preview-result-change = Ändert sich
+admin-preview-result-refused = Abgelehnt
+admin-preview-result-same = Unverändert
+admin-preview-result-skipped = Übersprungen
+admin-summary-to-add = { $count } hinzuzufügen
+admin-summary-to-change = { $count } zu ändern
+admin-summary-to-hide = { $count } auszublenden
+admin-summary-to-block = { $count } zu sperren
+admin-summary-added = { $count } hinzugefügt
+admin-summary-changed = { $count } geändert
+admin-summary-hidden = { $count } ausgeblendet
+admin-summary-blocked = { $count } gesperrt
+admin-summary-unchanged = { $count } unverändert
+admin-summary-skipped = { $count } übersprungen
+admin-summary-undecided = { $count } offen
+admin-summary-refused = { $count } abgelehnt
+
+## Administration: the questions of an import
+
+admin-question-heading = Ist das dieselbe Person?
+admin-question-hint = Dieselbe Person behält Rolle, Anmeldung, Weiterleitungen und Verlauf. Eine andere Person beginnt ohne sie. Bis Sie antworten, wird der neue Eintrag nicht gespeichert, und das Telefonpasswort seiner Nummer gilt für diese Seiten nicht.
+admin-question-differs = (weicht ab)
+admin-question-keep = Diesen Eintrag behalten
+admin-question-later = Später entscheiden
+admin-question-undo = Diese Entscheidung zurücknehmen
+admin-question-skip = Diesen Eintrag überspringen
+admin-question-stored = Gespeichert
+admin-question-new = Neu
+admin-question-state = Stand
+admin-question-listed-again = wieder in der Liste
+admin-question-waits = { $name } ({ $address }): { $reason }
+admin-question-uncertain = Diese beiden Einträge haben etwas gemeinsam. Ist das dieselbe Person?
+admin-question-holder = Bei jeder Antwort kann { $name } die Nummer verlieren.
+admin-question-returns = { $stored } ist ausgeschieden und scheint als { $listed } zurückzukehren. Ist das dieselbe Person?
+admin-question-renamed = { $stored } war ausgeschieden, ist in den letzten sieben Tagen zurückgekehrt und heißt jetzt { $listed }. Ist das dieselbe Person?
+admin-question-new-id = { $stored } wird unter einer neuen Kennung geführt, als { $listed }. Ist das dieselbe Person?
+admin-question-new-name = Die Nummer von { $stored } ist jetzt für { $listed } eingetragen. Ist das dieselbe Person?
+admin-question-in-use = { $listed } hat eine Nummer, die { $stored } noch nicht abgegeben hat. Es sind zwei Personen. Soll die Nummer übergeben werden?
+admin-question-same = Ja, dieselbe Person
+admin-question-two-keep = Nein, zwei Personen: auch { $name } behalten. Eine Nummer, die weitergegeben wird, verliert ihren Verlauf
+admin-question-two-erase = Nein, zwei Personen: { $name } löschen
+admin-question-hand-over-keep = Ja, Nummer übergeben: auch { $name } behalten. Eine Nummer, die weitergegeben wird, verliert ihren Verlauf
+admin-question-hand-over-erase = Ja, Nummer übergeben: { $name } löschen
+
+## Administration: the columns and encodings of a file
+
+admin-column-detect = Automatisch erkennen
+admin-column-guessed = { $meaning } (automatisch)
+admin-column-ignore = Nicht importieren
+admin-column-extension = Durchwahl oder SIP-Adresse
+admin-column-phone = Telefon geschäftlich
+admin-column-aliases = Weitere Nummern
+admin-column-first-name = Vorname
+admin-column-last-name = Nachname
+admin-column-caller-id = Name, falls es keinen anderen gibt
+admin-column-voicemail-email = E-Mail-Adresse der Mailbox
+admin-column-person-id = Personalnummer oder Kennung
+admin-column-role = Rolle, auch Administrator
+admin-column-limited-role = Rolle, nur Benutzer oder Empfang
+admin-column-account-enabled = Konto ist aktiv
+admin-column-account-disabled = Konto ist deaktiviert
+admin-column-user-type = Mitglied oder Gast
+admin-column-context = Domain, falls keine gewählt ist
+admin-column-sip-password = Passwort des Telefons
+admin-column-ha1 = Passwort des Telefons als Hash (HA1)
+admin-column-login = Benutzername des Telefons
+admin-column-blocked = Telefon ist gesperrt
+admin-column-enabled = Telefon ist aktiviert
+admin-column-publishes-for-domain = Meldet die Anrufe aller Durchwahlen
+admin-encoding-utf-8 = Unicode (UTF-8)
+admin-encoding-windows-1252 = Westeuropäisch (Windows)
+admin-encoding-macintosh = Westeuropäisch (Mac)
+admin-encoding-windows-1250 = Mitteleuropäisch (Windows)
+admin-encoding-windows-1257 = Baltisch (Windows)
+admin-encoding-windows-1251 = Kyrillisch (Windows)
+admin-encoding-windows-1253 = Griechisch (Windows)
+admin-encoding-windows-1254 = Türkisch (Windows)
+admin-encoding-windows-1255 = Hebräisch (Windows)
+admin-encoding-windows-1256 = Arabisch (Windows)
+admin-encoding-shift-jis = Japanisch (Shift JIS)
+admin-encoding-gbk = Chinesisch, vereinfacht (GBK)
+admin-encoding-big5 = Chinesisch, traditionell (Big5)
+admin-encoding-euc-kr = Koreanisch (EUC-KR)
+
+
+## Administration: the forms for settings
+
+admin-settings-keep-secret = leer lassen, um es zu behalten
+
+## Administration: the phone system
+
+admin-pbx-lead = Die Anrufe und Mailboxen der Telefonanlage von { $domain } steuern die Besetztlampen der Telefone und Seiten.
+admin-pbx-unused = Die Telefonanlage wird nicht verwendet: { $problem }
+admin-pbx-found-kind = Art: { $kind }
+admin-pbx-subscriptions = SIP: { $active } von { $count } { $count ->
+        [one] Abonnement
+       *[other] Abonnements
+    } aktiv
+admin-pbx-extensions = { $system } meldet { $count } { $count ->
+        [one] Durchwahl
+       *[other] Durchwahlen
+    }
+admin-pbx-title = Telefonanlage
+admin-pbx-check = Prüfung
+admin-pbx-lines = Zeilen für die Konfigurationsdateien der Telefonanlage
+admin-pbx-connection = Verbindung
+admin-pbx-in-file = Diese Telefonanlage steht in der Konfigurationsdatei der Manager und wird dort geändert. Stammt sie aus `--pbx`, speichert `vedette ctl pbx add` sie; danach lässt sie sich auf dieser Seite ändern.
+admin-pbx-of-provider = Von Ihrem Anbieter festgelegt.
+admin-pbx-run-check = Telefonanlage prüfen
+admin-pbx-import = Durchwahlen importieren
+admin-pbx-refresh = Aktualisieren
+admin-pbx-none = Hier ist keine Telefonanlage eingetragen.
+admin-pbx-none-of-office = Hier ist keine Telefonanlage eingetragen; vielleicht hat Ihr Anbieter eine für Sie angebunden.
+admin-pbx-enter = Tragen Sie unten den Server der Anlage ein. Beim Speichern wird er geprüft, und Sie erhalten die Zeilen, die dort einzufügen sind.
+admin-pbx-entered-by-provider = Ihr Anbieter hat diese Telefonanlage eingetragen. Für eine Änderung müssen Sie die Passwörter der Anlage erneut eingeben; entfernen kann sie nur der Anbieter.
+admin-pbx-features = Was die Seiten dürfen
+admin-pbx-rights = Dieser Dienst meldet sich an der Manager-Schnittstelle von Asterisk (AMI) an. Manche Funktionen brauchen dort weitere Rechte: Ergänzen Sie diese in den Zeilen `read` und `write` seines Benutzers in manager.conf (FreePBX: manager_custom.conf), und führen Sie `manager reload` aus. Beim Speichern wird jede eingeschaltete Funktion getestet.
+admin-pbx-imports-people = Personen aus der Telefonanlage übernehmen
+admin-pbx-imports-people-hint = neue Durchwahlen und geänderte Namen erscheinen innerhalb von fünf Minuten; keine Person wird entfernt
+admin-pbx-calls = Von den Seiten aus anrufen
+admin-pbx-calls-hint-asterisk = zuerst klingelt das eigene Telefon; braucht `originate` in `write`
+admin-pbx-calls-hint = zuerst klingelt das eigene Telefon
+admin-pbx-allowed = Nummern, die angerufen werden dürfen
+admin-pbx-allowed-hint = _1XX steht für 100 bis 199; nennen Sie auch die Parkplätze
+admin-pbx-context = Kontext des Wählplans
+admin-pbx-context-hint-asterisk = bei FreePBX from-internal
+admin-pbx-context-hint-freeswitch = bei FusionPBX leer, sonst meist default
+admin-pbx-channel = Telefon des Anrufers
+admin-pbx-channel-hint = leer für PJSIP/{ "{user}" }
+admin-pbx-picks-up = Anrufe von Kollegen heranholen
+admin-pbx-picks-up-hint = braucht Anrufe von den Seiten aus, aber kein weiteres Recht
+admin-pbx-pickup = Präfix zum Heranholen
+admin-pbx-pickup-hint = was ein Telefon vor der Durchwahl wählt
+admin-pbx-shares-dnd = „Nicht stören“ mit FreePBX abgleichen
+admin-pbx-shares-dnd-hint = Ein- und Ausschalten gilt auf beiden Seiten; braucht `call` und `system` in `write`
+admin-pbx-queues = Anzeigen, wer in einer Warteschlange ist
+admin-pbx-queues-hint = braucht `agent` in `read`
+admin-pbx-dnd-pauses = „Nicht stören“ pausiert eine Person in den Warteschlangen
+admin-pbx-dnd-pauses-hint = zeigt auch die Warteschlangen; braucht `agent` in `write`
+admin-pbx-settings = Einstellungen
+admin-pbx-save = Speichern und testen
+admin-pbx-remove-confirm = Diese Telefonanlage löschen? Das lässt sich nicht rückgängig machen.
+admin-pbx-remove = Telefonanlage entfernen
+admin-pbx-parked = Geparkte Anrufe
+admin-pbx-parked-hint = Die Seite „Kollegen“ zeigt die Anrufe, die auf den von Ihnen genannten Parkplätzen warten.
+admin-pbx-name-slots = Parkplätze festlegen
+admin-pbx-part-ami = Verbindung zu Asterisk
+admin-pbx-in-front = Vor der Telefonanlage
+admin-pbx-event-socket = Verbindung zu FreeSWITCH (Event Socket)
+admin-pbx-event-socket-lamps = Besetztlampen von FreeSWITCH
+admin-pbx-kind-unknown = Noch nicht bekannt
+admin-pbx-kind-asterisk = Asterisk oder FreePBX
+admin-pbx-kind-freeswitch = FreeSWITCH oder FusionPBX
+admin-pbx-kind-kamailio = Kamailio
+admin-pbx-kind-opensips = OpenSIPS
+admin-pbx-kind-other = Ein anderes System
+admin-pbx-basics = Die Telefonanlage
+admin-pbx-server = Server
+admin-pbx-server-hint = pbx.example.com oder eine SIP-URI
+admin-pbx-kind = Art
+admin-pbx-kind-hint = die Prüfung schlägt sie vor
+admin-pbx-upstream = Telefone registrieren sich und telefonieren über diesen Dienst
+admin-pbx-upstream-hint = er ist ihr Outbound-Proxy
+admin-pbx-vouches = Die Telefonanlage prüft die Passwörter der Telefone
+admin-pbx-vouches-hint = sie brauchen hier kein Passwort
+admin-pbx-domains = Weitere Domains dieser Anlage
+admin-pbx-domains-hint = { "*" } für alle ohne andere Telefonanlage
+admin-pbx-proxies = Netze vorgelagerter Proxys
+admin-pbx-proxies-hint = Telefone dahinter brauchen hier ein Passwort
+admin-pbx-sip = Anrufe per SIP abfragen
+admin-pbx-host = Host in den Adressen der Anlage
+admin-pbx-host-hint = selten nötig; die Prüfung zeigt den Standardwert
+admin-pbx-user = Konto an der Telefonanlage
+admin-pbx-password = Passwort
+admin-pbx-auth-user = Authentifizierungsname
+admin-pbx-auth-user-hint = standardmäßig das Konto
+admin-pbx-always = Nummern, die ständig abgefragt werden
+admin-pbx-always-hint = etwa der Parkplatz 701
+admin-pbx-ami = Verbindung zu Asterisk (Manager-Schnittstelle, AMI)
+admin-pbx-ami-server = Adresse
+admin-pbx-ami-server-hint = pbx.example.com:5038
+admin-pbx-ami-contexts = Kontexte mit Hints
+admin-pbx-ami-contexts-hint = standardmäßig alle
+admin-pbx-ami-user = Benutzer
+admin-pbx-ami-user-hint = wie in manager.conf
+admin-pbx-ami-password = Passwort dieses Benutzers
+admin-pbx-ami-lamps = Besetztlampen von Asterisk
+admin-pbx-ami-device = Custom-Gerät
+admin-pbx-ami-device-hint = es muss im Hint stehen
+admin-pbx-ami-statuses = Status, bei denen die Lampe leuchtet
+admin-pbx-ami-statuses-hint = ohne Auswahl die üblichen
+admin-pbx-ami-presence = Status und Notiz an die Telefonanlage übertragen
+admin-pbx-ami-presence-hint = dort sind sie für alle sichtbar
+admin-pbx-event-socket-server = Event Socket
+admin-pbx-event-socket-server-hint = 192.0.2.20:8021; ohne TLS
+admin-pbx-event-socket-password = Passwort des Event Sockets
+admin-pbx-event-socket-statuses = Status, bei denen die Lampen leuchten
+admin-pbx-part-server = Adresse der Telefonanlage
+admin-pbx-part-kind = Art der Telefonanlage
+admin-pbx-part-domain = Domain
+admin-pbx-part-domains = Weitere Domains
+admin-pbx-part-upstream = Telefone, die sich über diesen Dienst verbinden
+admin-pbx-part-vouches = Passwörter der Telefone
+admin-pbx-part-user = Konto an der Telefonanlage
+admin-pbx-part-event-socket = Verbindung zu FreeSWITCH
+admin-pbx-part-calls = Anrufe von den Seiten aus
+admin-pbx-part-pickup = Heranholen von Anrufen
+admin-pbx-part-shares-dnd = Abgleich von „Nicht stören“
+admin-pbx-part-queues = Warteschlangen
+admin-pbx-part-dnd-pauses = Pausen in Warteschlangen
+admin-pbx-part-other = Weitere Einstellungen
+admin-pbx-works = funktioniert
+admin-pbx-fails = funktioniert nicht
+admin-pbx-missing = nicht eingerichtet
+admin-pbx-warning = bitte prüfen
+admin-pbx-link-up = verbunden
+admin-pbx-link-down = getrennt
+admin-pbx-link-unknown = unbekannt
+
+## Administration: the company
+
+admin-company-people-of = { $people } von { $max }
+admin-company-locked = Ihr Anbieter verbietet Weiterleitungen an `{ $targets }`.
+admin-company-locked-except = Ihr Anbieter verbietet Weiterleitungen an `{ $targets }`, außer an `{ $allowed }`.
+admin-company-title = Firma
+admin-company-domains = Domains
+admin-company-people = Personen
+admin-company-watched-by = Auch sichtbar für
+admin-company-of-provider = Ihr Anbieter legt die Domains und die Höchstzahl der Personen fest.
+admin-company-login = Die Firmen-Anmeldung finden Sie unter „Anmeldung“.
+admin-company-limits = Grenzen für Weiterleitungen
+admin-company-further = Weitere verbotene Ziele
+admin-company-further-hint = etwa 0900*, mit Kommas
+admin-company-save-limits = Grenzen speichern
+admin-company-targets-hint = An ein verbotenes Ziel werden keine Anrufe weitergeleitet. Um von Deutschland aus keine Auslandsnummern zu erlauben, verbieten Sie `00*, +*` außer `0049*, +49*`.
+admin-company-forbidden = Verbotene Ziele
+admin-company-forbidden-hint = Nummern, Muster und Domains
+admin-company-except = Außer
+admin-company-callers = Anrufer
+admin-company-callers-hint = Die Seite „Kollegen“, Wandanzeigen und der Verlauf zeigen nie, mit wem eine Person spricht.
+admin-company-other-party = Mit wem eine Person spricht
+admin-company-other-party-hidden = bleibt verborgen
+admin-company-other-party-shown = sehen diese Person und der Empfang
+admin-company-save-choice = Auswahl speichern
+admin-company-pbx-failing = Die Verbindung zur Telefonanlage ist gestört. Prüfen Sie, ob die Anlage läuft und ihre Firewall den Dienst zulässt. Technische Meldung: „{ $text }“
+admin-company-delivery-failing = Der Dienst ist gestört; Besetztlampen können veraltet sein. Ihr Anbieter sieht die Ursache. Technische Meldung: „{ $text }“
+admin-company-unvouched = Die Telefonanlage hat die Anmeldung eines Telefons nicht bestätigt; seine Besetztlampen bleiben möglicherweise dunkel. Technische Meldung: „{ $text } { $cause }“
+admin-company-connector-failing = Ein Konnektor ist gestört. Seinen letzten Fehler finden Sie unter „Konnektoren“. Technische Meldung: „{ $text }“
+admin-company-removing = { $name } wird entfernt; die Besetztlampen der Telefone bleiben daher dunkel.
+admin-company-suspended = Der Dienst für { $name } ist ausgesetzt; die Besetztlampen der Telefone bleiben daher dunkel. Ihr Anbieter kann den Dienst fortsetzen.
+admin-company-at-limit = { $name } hat die Höchstzahl an Personen ({ $max }) erreicht; die Besetztlampen an Telefonen weiterer Durchwahlen bleiben daher dunkel. Entfernen Sie Personen, oder bitten Sie Ihren Anbieter, die Höchstzahl anzuheben.
+admin-company-questions = { $count ->
+        [one] 1 Frage zu einer Person ist offen; ein Name oder eine Nummer kann daher veraltet sein.
+       *[other] { $count } Fragen zu Personen sind offen; Namen oder Nummern können daher veraltet sein.
+    } Antworten Sie auf der Seite „Personen“.
+admin-company-unpaired = Manche Personen sind vielleicht doppelt eingetragen. Personen ohne Nummer: { $people }. Nummern ohne Person: { $numbers }. Ordnen Sie sie auf der Seite „Personen“ einander zu.
+
+## Administration: lists
+
+admin-lists-statuses-of = Status von { $name }
+admin-lists-wallboard-of = Wandanzeige von { $name }
+admin-lists-change = { $list } ändern
+admin-lists-title = Listen
+admin-lists-lead = Eine Liste belegt die Tasten eines Telefons. Tragen Sie ihre Adresse am Telefon als BLF-Listen-URI ein.
+admin-lists-own = Eigene Listen
+admin-lists-unread = Die Listen lassen sich im Moment nicht lesen.
+admin-lists-none = Es gibt noch keine Liste.
+admin-lists-statuses = Status
+admin-lists-wallboard = Wandanzeige
+admin-lists-parking = Parkplätze
+admin-lists-slots = Plätze
+admin-lists-slots-hint = wie auf den Tasten der Telefone, etwa 701..708 oder park+*5901
+admin-lists-parking-hint = Die Seite „Kollegen“ zeigt die Anrufe, die auf diesen Plätzen warten.
+admin-lists-add = Liste hinzufügen
+admin-lists-name-hint = für ihre Adresse; keine Durchwahl
+admin-lists-name-example = vertrieb
+admin-lists-people = Personen
+admin-lists-people-hint = eine pro Zeile, in der Reihenfolge der Telefontasten
+admin-lists-name-slots = Legen Sie die Parkplätze fest, damit die Seite „Kollegen“ die geparkten Anrufe zeigt.
+admin-lists-save = Liste speichern
+admin-lists-remove-confirm = Diese Liste löschen? Das lässt sich nicht rückgängig machen.
+admin-lists-remove = Liste entfernen
+admin-lists-departments = Listen der Abteilungen
+admin-lists-departments-hint = Diese Listen folgen dem Verzeichnis automatisch.
+admin-lists-directory-unread = Das Verzeichnis lässt sich im Moment nicht lesen.
+admin-lists-directory-empty = Im Verzeichnis stehen noch keine Personen.
+admin-lists-too-long = zu lang für Telefone
+admin-lists-damaged = Die gespeicherte Liste lässt sich nicht lesen ({ $error }). Beim Speichern wird sie ersetzt.
+admin-lists-first-only = Von jeder Art werden nur die ersten { $max } Listen angezeigt.
+admin-lists-everybody = Alle
+
+## Administration: who sees the status
+
+admin-rules-lead = Wer den Status der Personen von { $domain } sieht. Was eine Person unter „Mein Status“ gewählt hat, hat Vorrang.
+admin-rules-with-exceptions = außer { $people }
+admin-rules-called = heißt in der Meldung oben { $id }
+admin-rules-while = solange die Person an diesem Ort ist: { $places }
+admin-rules-title = Sichtbarkeit
+admin-rules-none = Es gibt keine Regel; Kollegen sehen daher gegenseitig Status und Notiz.
+admin-rules-who = Wer
+admin-rules-effect = Was sie sehen
+admin-rules-when = Wann
+admin-rules-always = immer
+admin-rules-starts = ab
+admin-rules-ends = bis
+admin-rules-order = Eine Regel für bestimmte Personen hat Vorrang vor einer Regel für alle. Unter mehreren gilt die großzügigste.
+admin-rules-add = Regel hinzufügen
+admin-rules-change = Regel ändern
+admin-rules-has-more = Ein Programm hat dieser Regel Angaben hinzugefügt, die dieses Formular nicht kennt. Beim Speichern werden sie entfernt.
+admin-rules-watchers = Diese Personen
+admin-rules-watchers-hint = vollständige Namen, Durchwahlen oder Adressen, mit Kommas
+admin-rules-details = Ausnahmen und Zeiten
+admin-rules-except = Außer
+admin-rules-except-hint = Durchwahlen oder Adressen
+admin-rules-from = Ab
+admin-rules-from-hint = etwa 2027-03-01 08:00, in UTC
+admin-rules-until = Bis
+admin-rules-places = Nur solange die Person an diesem Ort ist
+admin-rules-places-hint = work (Arbeit) oder home (zu Hause), wie es das Telefon meldet
+admin-rules-save = Regel speichern
+admin-rules-remove-confirm = Diese Regel löschen? Andere sehen danach möglicherweise mehr oder weniger.
+admin-rules-remove = Regel entfernen
+admin-rules-colleagues = Alle Kollegen
+admin-rules-everybody = Alle
+admin-rules-named = Bestimmte Personen
+admin-rules-sees-note = Status und Notiz
+admin-rules-sees-location = Status, Notiz und Standort
+admin-rules-sees-status = Den Status, ohne die Notiz
+admin-rules-sees-reachable = Nur, ob die Person erreichbar ist
+admin-rules-sees-after-consent = Nichts, bis die Person zustimmt
+admin-rules-sees-unavailable = Immer „nicht erreichbar“
+admin-rules-refused = Nichts: Der Zugriff wird verweigert
+admin-rules-sees-own-calls = Die eigenen Anrufe, damit eine App einen Anruf übernehmen kann
+admin-rules-sees-nothing = Nichts
+
+## Administration: tokens and the directory sync
+
+admin-tokens-new = Neues Token: { $purpose }
+admin-tokens-maker = von { $maker }
+admin-tokens-revoke-confirm = { $name } widerrufen? Anzeigen und Programme mit diesem Token verlieren sofort den Zugang.
+admin-tokens-revoke-named = { $name } widerrufen
+admin-tokens-left-out = { $count ->
+        [one] 1 älteres Token finden
+       *[other] { $count } ältere Tokens finden
+    } Sie nur über die Suche.
+admin-tokens-sees-colleagues = sieht Kollegen
+admin-tokens-shows-notes = zeigt Notizen
+admin-tokens-scim-extensions = Wenn es die Durchwahlen kennt, ordnen Sie diese `{ $attribute }` zu. Bereits vorhandene Personen werden an ihrer E-Mail-Adresse oder Durchwahl erkannt.
+admin-tokens-scim-lead = Das Benutzerverzeichnis Ihrer Firma, etwa Entra oder Okta, legt Ihre Personen an, hält ihre Namen aktuell und sperrt, wer ausscheidet.
+admin-tokens-scim-connect = Benutzerverzeichnis verbinden
+admin-tokens-scim-url = Legen Sie dort eine Anwendung mit Bereitstellung per SCIM 2.0 an, nur für Benutzer, und tragen Sie diese URL ein:
+admin-tokens-scim-token = Erstellen Sie unten ein Token, und tragen Sie es dort als geheimes Token ein.
+admin-tokens-lead = Ein Token ist das Passwort einer Anzeige oder eines Programms.
+admin-tokens-name-hint = für diese Liste und das Protokoll
+admin-tokens-person-hint = Name oder Durchwahl
+admin-tokens-scope = Für die Personen von
+admin-tokens-scope-hint = ein Kunde oder eine Domain
+admin-tokens-choose-customer = Kunden auswählen
+admin-tokens-last-day = Letzter Tag
+admin-tokens-last-day-hint = in UTC; leer für unbefristet
+admin-tokens-with-colleagues = Sieht auch die Kollegen, die das Telefon der Person sieht
+admin-tokens-with-notes = Notizen der Personen immer anzeigen, etwa „Krank bis Freitag“
+admin-tokens-make = Token erstellen
+admin-tokens-offers = Token erstellen für
+admin-tokens-search = Suchen
+admin-tokens-valid = Gültige Tokens
+admin-tokens-none = Es gibt kein Token.
+admin-tokens-no-match = Kein Token passt zur Suche.
+admin-tokens-for = Für
+admin-tokens-made = Erstellt
+admin-tokens-ends = Endet
+admin-tokens-revoke = Widerrufen
+admin-tokens-never = nie
+admin-tokens-of-provider = Von Ihrem Anbieter festgelegt
+admin-tokens-in-file = Die Tokens der Konfigurationsdatei sind hier nicht aufgeführt.
+admin-tokens-title = Tokens
+admin-tokens-screen = Anzeige
+admin-tokens-screen-rights = Zeigt, wer verfügbar ist, und ändert nichts.
+admin-tokens-user = Eine Person
+admin-tokens-user-rights = Lässt ein Programm den Status einer Person lesen und setzen.
+admin-tokens-reception = Empfang
+admin-tokens-reception-rights = Sieht alle Personen und setzt ihren Status.
+admin-tokens-pbx = Wählplan
+admin-tokens-pbx-rights = Lässt die Telefonanlage abfragen, wohin ein Anruf geht, und einen Status per Sprachmenü setzen.
+admin-tokens-scim = Verzeichnisabgleich
+admin-tokens-scim-rights = Legt Personen an, ändert und sperrt sie, sonst nichts.
+admin-tokens-usage = Rechnungen
+admin-tokens-usage-rights = Liest die Nutzung aller Kunden, sonst nichts.
+admin-tokens-administrator = Verwaltung
+admin-tokens-administrator-rights = Darf alles, was ein Administrator darf.
+admin-tokens-operator = Betrieb
+admin-tokens-operator-rights = Darf alles, für alle Kunden.
+admin-tokens-copy = Kopieren Sie das Token „{ $name }“ jetzt. Es wird nicht noch einmal angezeigt.
+
+## Administration: connectors
+
+admin-connectors-new = Neuer Konnektor: { $kind }
+admin-connectors-change = { $name } ändern
+admin-connectors-title = Konnektoren
+admin-connectors-lead = Ein Konnektor meldet den Status von Personen an ein anderes System.
+admin-connectors-name-hint = etwa helpdesk
+admin-connectors-save = Konnektor speichern
+admin-connectors-remove-confirm = Diesen Konnektor löschen? Das lässt sich nicht rückgängig machen.
+admin-connectors-remove = Konnektor entfernen
+admin-connectors-none = Es gibt keinen Konnektor.
+admin-connectors-state = Zustand
+admin-connectors-waiting = Wartend
+admin-connectors-last-delivery = Letzte Übertragung
+admin-connectors-problem = Problem
+admin-connectors-in-file = in der Konfigurationsdatei
+admin-connectors-of-provider = von Ihrem Anbieter festgelegt
+admin-connectors-stopped = läuft nicht
+admin-connectors-no-delivery = keine
+admin-connectors-add = Konnektor hinzufügen
+admin-connectors-domains = Nur Personen dieser Domains
+admin-connectors-domains-hint = leer für alle
+admin-connectors-webhook = Signierter Webhook
+admin-connectors-url = URL
+admin-connectors-webhook-url-hint = https://helpdesk.example/presence
+admin-connectors-secret = Geheimer Schlüssel
+admin-connectors-secret-hint = leer lassen, um einen neuen Schlüssel zu erhalten
+admin-connectors-teams = Microsoft Teams
+admin-connectors-teams-organisation = Microsoft-365-Organisation
+admin-connectors-teams-organisation-hint = ihre Domain oder die Verzeichnis-ID
+admin-connectors-teams-client = ID der Anwendung
+admin-connectors-teams-secret = Geheimer Schlüssel der Anwendung
+admin-connectors-teams-user = Benutzerprinzipalname
+admin-connectors-teams-user-hint = etwa { "{email}" }; standardmäßig { "{user}" }@{ "{domain}" }
+admin-connectors-teams-statuses = Status, die Teams anzeigt
+admin-connectors-teams-statuses-hint = ohne Auswahl die üblichen
+admin-connectors-teams-read = Anrufe, Besprechungen und Präsentationen in Teams schalten die Besetztlampen
+admin-connectors-http = Beliebiger HTTP-Dienst
+admin-connectors-http-url-hint = darf nach dem Host { "{user}" }, { "{email}" }, { "{status}" } und weitere enthalten
+admin-connectors-http-method = Methode
+admin-connectors-http-method-hint = standardmäßig POST
+admin-connectors-http-headers = Header
+admin-connectors-http-headers-hint = ein JSON-Objekt; null behält einen gespeicherten Wert
+admin-connectors-http-json = Inhalt als JSON
+admin-connectors-http-json-hint = etwa { "{\"state\": \"{status}\"}" }
+admin-connectors-http-form = Oder der Inhalt als Formular
+admin-connectors-http-object-hint = ein JSON-Objekt
+admin-connectors-http-statuses = Andere Namen für Status
+admin-connectors-http-success = Werte einer erfolgreichen Antwort
+admin-connectors-copy = Gespeichert. Das andere System prüft die Signaturen mit diesem Schlüssel, der nicht noch einmal angezeigt wird.
+admin-connectors-for-all = { $kind } für alle Kunden
+admin-connectors-for-domains = { $kind } für { $domains }
+admin-connectors-ok = in Ordnung
+admin-connectors-failing = gestört
+admin-connectors-unknown = unbekannt
+
+## Administration: how people log in
+
+admin-login-failed = Der letzte Versuch ist fehlgeschlagen
+admin-login-first = Eine E-Mail-Adresse in { $domains } bei der ersten Firmen-Anmeldung
+admin-login-title = Anmeldung
+admin-login-lead = Wie sich Personen an diesen Seiten anmelden. Telefone und Tokens sind nicht betroffen.
+admin-login-failures = Fehlgeschlagene Anmeldungen stehen im Protokoll.
+admin-login-single-sign-on = Firmen-Anmeldung
+admin-login-works = Kein Fehler gefunden
+admin-login-last = Letzte Anmeldung oder letzter Test:
+admin-login-redirect = Personen melden sich mit ihrem Konto bei Entra ID, Google, Okta oder einem anderen Dienst mit OpenID Connect an. Tragen Sie dort diese Umleitungs-URI ein:
+admin-login-issuer = Aussteller-URL (Issuer)
+admin-login-issuer-hint = leer schaltet die Firmen-Anmeldung aus
+admin-login-client = Client-ID
+admin-login-secret = Geheimer Clientschlüssel
+admin-login-secret-hint = leer behält einen gespeicherten Schlüssel
+admin-login-save = Speichern und testen
+admin-login-accepted = Was zugelassen ist
+admin-login-required = Personen melden sich an mit
+admin-login-any = jedem Passwort, auch dem eines Telefons
+admin-login-password = einem Passwort für diese Seiten
+admin-login-only-single-sign-on = der Firmen-Anmeldung allein
+admin-login-always-accepted = Die Firmen-Anmeldung ist immer zugelassen.
+admin-login-required-hint = Passwörter von Telefonen sind oft kurz oder anderen bekannt. Wer auf andere Weise angemeldet ist, muss sich erneut anmelden.
+admin-login-unverified = Meldet die Firmen-Anmeldung keine bestätigte E-Mail-Adresse, braucht jede Person eine Einladung.
+admin-login-ask-provider = Um das zu vermeiden, bitten Sie Ihren Anbieter, Ihre E-Mail-Domains einzutragen.
+admin-login-verified = muss vom Anmeldedienst bestätigt sein
+admin-login-trusted = gilt immer als vertrauenswürdig
+admin-login-trusted-hint = Vertrauen Sie den Adressen nur, wenn niemand seine E-Mail-Adresse beim Anmeldedienst selbst anlegen oder ändern kann.
+admin-login-save-choice = Auswahl speichern
+admin-login-mail-domains = E-Mail-Domains
+admin-login-owned = E-Mail-Domains, die diesem Kunden gehören
+admin-login-owned-hint = mit Kommas
+admin-login-mail-domains-hint = Eine E-Mail-Adresse in diesen Domains führt zur Firmen-Anmeldung dieses Kunden. Nur Sie können die Domains ändern.
+admin-login-save-mail-domains = E-Mail-Domains speichern
+
+## Administration: the audit log
+
+admin-audit-newest = Dies sind die neuesten { $number } Einträge. Grenzen Sie die Suche oder den Zeitraum ein, oder exportieren Sie alle.
+admin-audit-title = Protokoll
+admin-audit-export = Als CSV exportieren
+admin-audit-search = Suchen
+admin-audit-search-hint = Wer, was oder bei wem
+admin-audit-from = Von
+admin-audit-to = Bis
+admin-audit-partial = Nur Änderungen an Personen, Firmen und Tokens werden aufgezeichnet. Ihr Anbieter kann alle Änderungen aufzeichnen lassen.
+admin-audit-none = Kein Eintrag gefunden.
+admin-audit-entries = Einträge, neueste zuerst
+admin-audit-what = Was
+admin-audit-whom = Bei wem
+admin-audit-who = Wer
+admin-audit-when = Wann
+admin-audit-by = von
+admin-audit-visibility = wer den Status sieht
+admin-audit-door-page = Webseite
+admin-audit-door-phone = Telefon
+admin-audit-door-accounts = Konten
+
+## Administration: day and week
+
+admin-chart-title-of = { $name }: Tag und Woche
+admin-chart-empty = In der Woche mit { $day } ist kein Status aufgezeichnet.
+admin-chart-times-in = Die Zeiten gelten in { $zone }.
+admin-chart-shares = Die Höhe einer Farbe ist ihr Anteil an den { $people } Personen; die Tabellen zeigen den Durchschnitt pro Person.
+admin-chart-sources = Das Diagramm zeigt die Status, die Personen, Telefone und Programme gemeldet haben. Ein Tischtelefon, das sich nur registriert und telefoniert, meldet möglicherweise keinen.
+admin-chart-title = Tag und Woche
+admin-chart-person-hint = Name oder Adresse
+admin-chart-department = Oder Abteilung
+admin-chart-no-department = keine
+admin-chart-day = Tag
+admin-chart-zone = Zeitzone
+admin-chart-zone-hint = die dieses Browsers
+admin-chart-hours = Die Stunden als Tabelle
+admin-chart-by-hour = Zeit in jedem Status, nach Stunden
+admin-chart-week = Die Woche
+admin-chart-by-day = Zeit in jedem Status, nach Tagen
+admin-chart-weeks = Wochen
+admin-chart-earlier = Eine Woche früher
+admin-chart-later = Eine Woche später
+admin-chart-choose = Wählen Sie eine Person oder eine Abteilung, um die Zeit in jedem Status zu sehen.
+admin-chart-no-status = Kein Status aufgezeichnet
+admin-chart-begin = Beginn
+admin-chart-some-people = Das Diagramm enthält nur { $read } von { $people } Personen: höchstens { $max }, und nur die rechtzeitig gelesenen.
+admin-chart-incomplete = Einige Änderungen fehlen: Eine Person hat zu viele, oder der Verlauf wird noch eingelesen.
+admin-chart-date = { $weekday ->
+        [Monday] Montag
+        [Tuesday] Dienstag
+        [Wednesday] Mittwoch
+        [Thursday] Donnerstag
+        [Friday] Freitag
+        [Saturday] Samstag
+        [Sunday] Sonntag
+       *[other] { $weekday }
+    }, { $day }. { $month ->
+        [January] Januar
+        [February] Februar
+        [March] März
+        [May] Mai
+        [June] Juni
+        [July] Juli
+        [October] Oktober
+        [December] Dezember
+       *[other] { $month }
+    } { $year }
+admin-chart-short-date = { $weekday ->
+        [Mon] Mo
+        [Tue] Di
+        [Wed] Mi
+        [Thu] Do
+        [Fri] Fr
+        [Sat] Sa
+        [Sun] So
+       *[other] { $weekday }
+    } { $day }. { $month ->
+        [Mar] März
+        [May] Mai
+        [Oct] Okt
+        [Dec] Dez
+       *[other] { $month }
+    }
+
+## Administration: refusals of the pages for telephony, integrations and the audit log, without a full stop
+
+admin-settings-not-json = das Feld „{ $field }“ enthält kein gültiges JSON ({ $cause })
+admin-settings-correct = korrigieren Sie es
+admin-pbx-pickup-incomplete = zum Heranholen sind Anrufe von den Seiten aus und ein Präfix nötig
+admin-pbx-set-both = stellen Sie beides ein
+admin-pbx-no-numbers = für Anrufe von den Seiten aus fehlen die Nummern, die angerufen werden dürfen
+admin-pbx-write-pattern = schreiben Sie _1XX für die Durchwahlen 100 bis 199
+admin-lists-no-entries = die Liste hat keine Einträge
+admin-lists-write-entries = tragen Sie welche ein, oder entfernen Sie die Liste
+admin-rules-no-people = die Regel nennt keine Personen
+admin-rules-enter-people = geben Sie deren Durchwahlen oder Adressen ein
+admin-tokens-no-role = „{ $role }“ ist keine Rolle
+admin-audit-reversed = der Zeitraum endet vor seinem Beginn
+admin-audit-swap-dates = vertauschen Sie Beginn und Ende
+admin-chart-late = der Verlauf wurde nicht rechtzeitig gelesen; versuchen Sie es erneut

@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use api::config::ApiStartError;
 use fluent_bundle::{FluentArgs, FluentValue};
+use reasons::Reason;
 pub use refusals::{in_words_of_pages, translated, without_error_number};
 use texts::{ENGLISH, GERMAN, Texts};
 
@@ -32,6 +33,8 @@ pub struct Language {
     texts: Arc<Texts>,
     /// Empty on a page that is not translated.
     offered: Languages,
+    /// Administrators can act on the words of the API, and users cannot. See `refusals`.
+    is_for_administrators: bool,
 }
 
 /// A text with its values, in the language of the request that made it.
@@ -90,7 +93,7 @@ impl Languages {
     /// Returns the first of these languages that is offered, or else English.
     pub fn first_of(&self, tags: &[&str]) -> Language {
         let found = tags.iter().chain(&["en"]).find_map(|tag| self.find(tag));
-        found.unwrap_or_else(|| Language { texts: ENGLISH.clone(), offered: self.clone() })
+        found.unwrap_or_else(|| Language::new(ENGLISH.clone(), self.clone()))
     }
 
     /// Returns the language with this tag, or else the same language of no region or another region.
@@ -98,7 +101,7 @@ impl Languages {
         let exact = self.0.iter().find(|texts| texts.tag.eq_ignore_ascii_case(tag));
         let related = || self.0.iter().find(|texts| primary(&texts.tag).eq_ignore_ascii_case(primary(tag)));
         let texts = exact.or_else(related)?.clone();
-        Some(Language { texts, offered: self.clone() })
+        Some(Language::new(texts, self.clone()))
     }
 }
 
@@ -109,8 +112,18 @@ fn primary(tag: &str) -> &str {
 impl Language {
     /// Returns the language of the request that this task handles; English outside a request.
     pub fn current() -> Language {
-        let english = |_| Language { texts: ENGLISH.clone(), offered: Languages::default() };
+        let english = |_| Language::new(ENGLISH.clone(), Languages::default()).for_administrators();
         CURRENT.try_with(Language::clone).unwrap_or_else(english)
+    }
+
+    /// Returns this language for a page of administrators.
+    pub fn for_administrators(self) -> Language {
+        Language { is_for_administrators: true, ..self }
+    }
+
+    /// Returns whether the page shows a sentence of the API unchanged, so that it reads as in `vedette ctl` and the manual.
+    pub fn keeps_words_of_api(&self) -> bool {
+        self.is_for_administrators && primary(self.tag()) == "en"
     }
 
     /// Calls a function with this language as the current one. The body of a response is produced after its request's scope has ended.
@@ -145,6 +158,10 @@ impl Language {
         };
         self.offered.0.iter().map(choice).collect()
     }
+
+    fn new(texts: Arc<Texts>, offered: Languages) -> Language {
+        Language { texts, offered, is_for_administrators: false }
+    }
 }
 
 impl Phrase {
@@ -171,6 +188,13 @@ impl fmt::Display for Phrase {
         let text = self.texts.format(self.id, &values, &mut errors);
         debug_assert!(errors.is_empty(), "{}: {errors:?}", self.id);
         formatter.write_str(&text)
+    }
+}
+
+/// For a refusal that only a page of administrators makes. The clause has no code, so a page of users would quote it as untranslated.
+impl From<Phrase> for Reason {
+    fn from(phrase: Phrase) -> Reason {
+        Reason::from(phrase.to_string())
     }
 }
 

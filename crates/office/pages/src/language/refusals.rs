@@ -1,7 +1,7 @@
 //! Words a refusal or a warning in the language of the request: each clause by its code, as the text `refusal-CODE`.
 //!
 //! A clause without a known code is quoted in `error-untranslated`. Such clauses are the words of another server, and all that a
-//! manager of 0.5.0 sends.
+//! manager of 0.5.0 sends. The pages of administrators show such a clause unmarked: it may be their own text, which is translated already.
 
 use fluent_bundle::FluentArgs;
 use reasons::{Clause, Reason};
@@ -9,10 +9,10 @@ use reasons::{Clause, Reason};
 use super::texts::{Texts, id_of_clause};
 use super::{Language, t};
 
-/// Returns a reason in the current language. The pages of administrators keep the words of the API and the manual.
+/// Returns a reason in the current language. In English, the pages of administrators keep the words of the API and the manual.
 pub fn translated(reason: &Reason) -> String {
-    let is_translated = !Language::current().offered.0.is_empty();
-    let text = if is_translated { in_words_of_pages(reason) } else { reason.to_string() };
+    let keeps_words = Language::current().keeps_words_of_api();
+    let text = if keeps_words { reason.to_string() } else { in_words_of_pages(reason) };
     without_error_number(&text)
 }
 
@@ -31,7 +31,7 @@ pub fn without_error_number(error: &str) -> String {
 
 /// Returns a reason by the texts of the current language, also on the pages of administrators.
 pub fn in_words_of_pages(reason: &Reason) -> String {
-    let texts = Language::current().texts;
+    let Language { texts, is_for_administrators, .. } = Language::current();
     let mut result = String::new();
     let mut clauses = reason.0.iter().peekable();
     while let Some(clause) = clauses.next() {
@@ -42,7 +42,11 @@ pub fn in_words_of_pages(reason: &Reason) -> String {
                 quoted.push_str(&next.separator);
                 quoted.push_str(&next.text);
             }
-            t("error-untranslated").with("text", quoted).to_string()
+            if is_for_administrators {
+                quoted
+            } else {
+                t("error-untranslated").with("text", quoted).to_string()
+            }
         });
         // An empty text drops a remedy that only a program can follow.
         if !result.is_empty() && !part.is_empty() {

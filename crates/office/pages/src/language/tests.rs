@@ -124,7 +124,7 @@ fn a_refusal_is_translated_by_clauses_and_keeps_what_the_user_typed() {
         german(&forbidden),
         "Ihre Firma erlaubt keine Weiterleitung an 0043; wählen Sie ein anderes Ziel"
     );
-    assert_eq!(translated(&forbidden), forbidden.to_string(), "on the pages of administrators");
+    assert_eq!(translated(&forbidden), forbidden.to_string(), "on the English pages of administrators");
     assert_eq!(
         german(&typed),
         format!("ä; choose another target; {{ $x }} ist keine Zeitzone; „something new“ ({UNTRANSLATED})")
@@ -146,12 +146,27 @@ fn clauses_without_a_known_code_or_without_their_arguments_are_quoted_together()
 }
 
 #[test]
+fn an_administrator_reads_the_words_of_the_api_in_english_and_no_quotation_in_german() {
+    let shown = |texts: &Arc<Texts>| {
+        language(texts.clone())
+            .for_administrators()
+            .within(|| translated(&Reason::from(t("admin-pairs-unchecked")).because(reasons::resume())))
+    };
+
+    assert_eq!(shown(&ENGLISH), format!("nothing is merged yet: {}", reasons::resume()));
+    assert_eq!(shown(&GERMAN), "es ist noch nichts zusammengeführt: wenden Sie sich an Ihren Anbieter");
+}
+
+#[test]
 fn a_technical_cause_follows_one_colon_and_has_no_number_of_the_operating_system() {
     let reason = reasons::login_provider().because("Connection refused (os error 111)");
 
     let shown = german(&reason);
 
-    assert_eq!(shown, format!("Single Sign-on ist fehlgeschlagen: „Connection refused“ ({UNTRANSLATED})"));
+    assert_eq!(
+        shown,
+        format!("die Firmen-Anmeldung ist fehlgeschlagen: „Connection refused“ ({UNTRANSLATED})")
+    );
 }
 
 #[test]
@@ -216,7 +231,7 @@ fn german(reason: &Reason) -> String {
 }
 
 fn language(texts: Arc<Texts>) -> Language {
-    Language { texts, offered: Languages::load(&[]).unwrap() }
+    Language::new(texts, Languages::load(&[]).unwrap())
 }
 
 fn refusal(tag: &str, file: &[u8]) -> String {

@@ -47,6 +47,16 @@ pub async fn page(visitor: Visitor, query: Fields) -> Answer {
     Ok(rendered(&AccountPage { notice, ..account_page(&visitor).await? }).into_response())
 }
 
+/// Returns how a session began, by the name of its credential.
+pub fn method_of(name: &str) -> Phrase {
+    match name {
+        catalogue::BY_SIP_PASSWORD => t("account-by-phone"),
+        catalogue::BY_SINGLE_SIGN_ON => t("account-by-single-sign-on"),
+        invitation::BY_INVITATION => t("account-by-invitation"),
+        _ => t("account-by-password"),
+    }
+}
+
 pub async fn set_password(visitor: Visitor, body: Bytes) -> Answer {
     let fields = Fields::of_form(&visitor, &body)?;
     let address = own_address(&visitor)?;
@@ -109,12 +119,7 @@ async fn account_page(visitor: &Visitor) -> Result<AccountPage, Refusal> {
         id: catalogue::credential_id(&credential),
         is_current: credential.key == visitor.session.credential().key,
         began: Moment::of(credential.began),
-        how: match &*credential.name {
-            catalogue::BY_SIP_PASSWORD => t("account-by-phone"),
-            catalogue::BY_SINGLE_SIGN_ON => t("account-by-single-sign-on"),
-            invitation::BY_INVITATION => t("account-by-invitation"),
-            _ => t("account-by-password"),
-        },
+        how: method_of(&credential.name),
         origin: credential.origin,
     };
     Ok(AccountPage {

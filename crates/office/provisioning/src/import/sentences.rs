@@ -97,7 +97,7 @@ pub(super) fn source_name(kind: SourceKind) -> &'static str {
     match kind {
         SourceKind::Pbx => "the phone system",
         SourceKind::Accounts => "the accounts",
-        SourceKind::Provider => "the identity provider",
+        SourceKind::Provider => "the user directory",
         SourceKind::File | SourceKind::Unknown => "the staff list",
     }
 }

@@ -180,7 +180,7 @@ fn eight_people() -> String {
     format!("extension,name,email\n{}", String::from_iter(rows))
 }
 
-async fn import(api: &Api, query: &str, file: &str) -> (u16, Value) {
+pub async fn import(api: &Api, query: &str, file: &str) -> (u16, Value) {
     let request = api.http.post(api.url(&format!("/v1/people/import?{query}"))).bearer_auth(TENANT);
     let answer = request.body(file.to_owned()).send().await.unwrap();
     (answer.status().as_u16(), answer.json().await.unwrap())
@@ -191,7 +191,7 @@ async fn person(api: &Api, extension: u32) -> Value {
 }
 
 /// Sends the form of a page with its hidden fields, and returns the next page.
-async fn send(api: &Api, browser: &Browser, page: &str, fields: &[(&str, &str)]) -> String {
+pub async fn send(api: &Api, browser: &Browser, page: &str, fields: &[(&str, &str)]) -> String {
     let hidden = page.split("type=\"hidden\" name=\"").skip(1).filter_map(|rest| {
         let (name, rest) = rest.split_once("\" value=\"")?;
         Some((name, rest.split('"').next()?))

@@ -263,6 +263,26 @@ async fn a_rule_for_all_colleagues_covers_each_domain_and_is_explained_for_the_c
 }
 
 #[tokio::test]
+async fn the_generated_forms_and_the_refusals_of_the_pages_are_in_german() {
+    let (_manager, api) = Api::with_manager().await;
+    let mut browser = Browser::new(&api);
+    browser.log_in_with(TENANT).await;
+
+    for (path, words) in [
+        ("/admin/pbx?lang=de", "Authentifizierungsname"),
+        ("/admin/connectors?kind=graph&lang=de", "standardmäßig {user}@{domain}"),
+        ("/admin/rules?lang=de", ">Bestimmte Personen</option>"),
+        ("/admin/tokens?for=screen&lang=de", "Neues Token: Anzeige"),
+        ("/admin/tenant?lang=de", "<code>00*, +*</code> außer <code>0049*, +49*</code>"),
+        ("/admin/audit?from=2027-02-01&to=2027-01-01&lang=de", "Der Zeitraum endet vor seinem Beginn"),
+    ] {
+        let page = browser.get(path).await.text().await.unwrap();
+
+        assert!(page.contains(words), "{path}: {page}");
+    }
+}
+
+#[tokio::test]
 async fn the_page_of_the_pbx_leads_to_the_form_of_the_parking_slots() {
     let (_manager, api) = Api::with_manager().await;
     let mut browser = Browser::new(&api);

@@ -292,7 +292,7 @@ async fn the_stream_of_a_search_has_the_parked_calls_in_the_language_of_its_page
     let event = next(&mut events, "\"label\":\"Geparkt\"").await;
     assert!(event.contains("\"is_parked\":true"), "{event}");
     let wall = browser.text("/wall?of=parking&lang=de").await;
-    assert!(wall.contains("Parkpositionen") && wall.contains("data-status=\"parked\""), "{wall}");
+    assert!(wall.contains("Parkplätze") && wall.contains("data-status=\"parked\""), "{wall}");
 }
 
 #[tokio::test]

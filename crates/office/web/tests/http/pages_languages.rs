@@ -3,9 +3,10 @@
 use web::ApiConfig;
 
 use crate::client::Client;
-use crate::manager::PASSWORD;
+use crate::imports::{import, send};
+use crate::manager::{PASSWORD, Setup};
 use crate::pages::Browser;
-use crate::server::{Api, TOKEN, config};
+use crate::server::{Api, TENANT, TOKEN, config, until};
 
 #[tokio::test]
 async fn a_page_and_its_refusals_have_the_chosen_language() {
@@ -46,6 +47,56 @@ async fn the_refusal_of_a_manager_reaches_a_page_in_german_and_a_program_with_it
     assert_eq!(clause["arguments"]["domain"], "\"other.test\"", "{body}");
     assert_eq!(body["clauses"]["hint"][0]["code"], "send_again", "{body}");
     assert!(browser.text("/pages/en.ftl").await.contains("\nrefusal-limit = the limit is { $limit }\n"));
+}
+
+#[tokio::test]
+async fn each_page_and_the_question_of_an_import_are_in_the_language_of_the_administrator() {
+    let (_manager, api) = Api::with_setup(Setup::without_billing()).await;
+    import(&api, "", "extension,name\n203,Cy\n204,Di\n").await;
+    let mut browser = Browser::new(&api);
+    until("the log-in", async || browser.log_in_with(TENANT).await.status() == 303).await;
+    browser.cookie += "; vedette_language=de";
+
+    for (page, heading) in [
+        ("", "Personen"),
+        ("/person", "Person hinzufügen"),
+        ("/person?of=203&erase=ask", "Cy löschen?"),
+        ("/person?of=203&merge=204", "Sind diese beiden Einträge eine Person?"),
+        ("/pairs", "Doppelt eingetragen?"),
+        ("/import", "Personen importieren"),
+        ("/invitations", "Einladungen"),
+        ("/chart", "Tag und Woche"),
+        ("/pbx", "Telefonanlage"),
+        ("/lists", "Listen"),
+        ("/rules", "Sichtbarkeit"),
+        ("/connectors", "Konnektoren"),
+        ("/login", "Anmeldung"),
+        ("/scim", "Verzeichnisabgleich"),
+        ("/tokens?domain=vedette.test", "Tokens von vedette.test"),
+        ("/tenant", "Firma"),
+        ("/audit", "Protokoll"),
+    ] {
+        let path = format!("/admin{page}");
+        until(&path, async || !browser.get(&path).await.status().is_server_error()).await;
+        let html = browser.text(&path).await;
+
+        for part in ["<html lang=\"de\"", &format!("<h1>{heading}</h1>"), "name=\"language\" value=\"en\""] {
+            assert!(html.contains(part), "{page} lacks {part}: {html}");
+        }
+    }
+
+    let start = browser.text("/admin/import").await;
+    let preview = send(&api, &browser, &start, &[("file", "extension,name\n203,Di\n")]).await;
+    let refused = send(&api, &browser, &start, &[]).await;
+
+    for part in [
+        "<strong>Gespeichert</strong><dl><dt>Name</dt>",
+        "noch nicht abgegeben hat. Es sind zwei Personen.",
+        "\"replace:2\">Ja, Nummer übergeben: Cy löschen",
+    ] {
+        assert!(preview.contains(part), "{part}: {preview}");
+    }
+    assert!(refused.contains(">Es ist keine Datei ausgewählt, oder die Datei ist leer: wählen"), "{refused}");
 }
 
 #[tokio::test]

@@ -9,29 +9,15 @@ use provisioning::RowAction;
 use sha2::{Digest, Sha256};
 use sheets::{COLUMN_MEANINGS, ColumnMeaning, MAX_CHOICES, SheetColumn};
 
+use super::words::{ENCODINGS, meaning_label, question_text, summary};
+use crate::language::{Phrase, t};
+use crate::view::role_label;
 use crate::visitor::{Fields, capitalised};
 
 /// The rows that a preview shows.
 const MAX_ROWS: usize = 2_000;
 /// The missing people that a preview shows, and the people with disabled accounts.
 const MAX_ABSENT: usize = 1_000;
-const ENCODINGS: [(&str, &str); 15] = [
-    ("", "Detect automatically"),
-    ("utf-8", "Unicode (UTF-8)"),
-    ("windows-1252", "Western European (Windows)"),
-    ("macintosh", "Western European (Mac)"),
-    ("windows-1250", "Central European (Windows)"),
-    ("windows-1257", "Baltic (Windows)"),
-    ("windows-1251", "Cyrillic (Windows)"),
-    ("windows-1253", "Greek (Windows)"),
-    ("windows-1254", "Turkish (Windows)"),
-    ("windows-1255", "Hebrew (Windows)"),
-    ("windows-1256", "Arabic (Windows)"),
-    ("shift_jis", "Japanese (Shift JIS)"),
-    ("gbk", "Chinese, simplified (GBK)"),
-    ("big5", "Chinese, traditional (Big5)"),
-    ("euc-kr", "Korean (EUC-KR)"),
-];
 
 #[derive(Default)]
 pub struct Preview {
@@ -81,7 +67,7 @@ pub struct PreviewRow {
     pub planned: v1::PlannedRow,
     /// The line in a file, and else the address.
     pub key: String,
-    pub outcome: &'static str,
+    pub outcome: Phrase,
     pub can_skip: bool,
     pub is_skipped: bool,
     pub is_same: bool,
@@ -93,13 +79,13 @@ pub struct PreviewRow {
 
 /// The stored person or the new entry of a question.
 pub struct QuestionCard {
-    pub title: &'static str,
+    pub title: Phrase,
     /// Those that have a value.
     pub facts: Vec<CardFact>,
 }
 
 pub struct CardFact {
-    pub label: &'static str,
+    pub label: Phrase,
     pub value: String,
     pub differs: bool,
 }
@@ -181,7 +167,7 @@ impl Preview {
         let query = ImportQuery { columns: Some(chosen.join(",")), ..query_of(fields) };
         let encodings = ENCODINGS.map(|(value, label)| SelectOption {
             value: value.to_owned(),
-            label: label.to_owned(),
+            label: t(label).into(),
             is_selected: value == fields.get("encoding"),
         });
         let mut preview = Preview {
@@ -218,7 +204,7 @@ impl Preview {
 
     fn add_plan(&mut self, fields: &Fields, import: Import) {
         self.has_plan = true;
-        self.summary = import.counts(true).summary();
+        self.summary = summary(&import.counts(true));
         self.refused = import.count(RowAction::Refused);
         self.needs_confirmation = import.plan.needs_confirmation;
         self.logs_sender_out = import.plan.logs_sender_out;
@@ -268,19 +254,19 @@ impl Preview {
 
 impl PreviewColumn {
     fn of(column: SheetColumn) -> PreviewColumn {
-        let option = |name: &str, label: &str, is_selected: bool| SelectOption {
+        let option = |name: &str, label: String, is_selected: bool| SelectOption {
             value: format!("{}={name}", column.key),
-            label: label.to_owned(),
+            label,
             is_selected,
         };
         let guess = if column.is_chosen {
-            "Detect automatically".to_owned()
+            t("admin-column-detect")
         } else {
-            format!("{} (automatic)", column.meaning.label())
+            t("admin-column-guessed").with("meaning", meaning_label(column.meaning))
         };
-        let mut options = vec![option("auto", &guess, !column.is_chosen)];
-        for &(meaning, name, label) in COLUMN_MEANINGS {
-            options.push(option(name, label, column.is_chosen && meaning == column.meaning));
+        let mut options = vec![option("auto", guess.into(), !column.is_chosen)];
+        for &(meaning, name, _) in COLUMN_MEANINGS {
+            options.push(option(name, meaning_label(meaning), column.is_chosen && meaning == column.meaning));
         }
         PreviewColumn { name: column.name, example: column.example, options }
     }
@@ -295,17 +281,12 @@ impl PreviewRow {
     /// Returns the question, or why the row waits without a question.
     pub fn text(&self) -> String {
         match &self.planned.question {
-            // The cards say more than a sentence that may only repeat one name.
-            Some(question) if question.event == "uncertain" && question.stored.is_some() => {
-                let mut text =
-                    "These two entries have something in common. Is this the same person?".to_owned();
-                if !question.holder.is_empty() {
-                    text += &format!(" With either answer {} may lose the number.", question.holder);
-                }
-                text
-            }
-            Some(question) => question.text.clone(),
-            None => format!("{} at {}: {}", self.planned.name, self.planned.address, self.planned.detail),
+            Some(question) => question_text(question, &self.planned.name),
+            None => t("admin-question-waits")
+                .with("name", &self.planned.name)
+                .with("address", &self.planned.address)
+                .with("reason", &self.planned.detail)
+                .into(),
         }
     }
 
@@ -321,25 +302,24 @@ impl PreviewRow {
             return Vec::new();
         };
         let mut cards = vec![
-            QuestionCard { title: "Stored", facts: Vec::new() },
-            QuestionCard { title: "New", facts: Vec::new() },
+            QuestionCard { title: t("admin-question-stored"), facts: Vec::new() },
+            QuestionCard { title: t("admin-question-new"), facts: Vec::new() },
         ];
+        let (stored_role, listed_role) = (role_label(&stored.role), role_label(&listed.role));
+        let state = |id: &'static str| if stored.has_left { t(id).to_string() } else { String::new() };
+        let (stored_state, listed_state) = (state("admin-has-left"), state("admin-question-listed-again"));
         for (label, old, new) in [
-            ("Name", stored.name.as_str(), listed.name.as_str()),
-            ("Number", stored.address.as_str(), listed.address.as_str()),
-            ("Mail address", stored.email.as_str(), listed.email.as_str()),
-            ("Department", stored.department.as_str(), listed.department.as_str()),
-            ("Role", stored.role.as_str(), listed.role.as_str()),
-            (
-                "State",
-                if stored.has_left { "has left" } else { "" },
-                if stored.has_left { "listed again" } else { "" },
-            ),
+            ("admin-name", &stored.name, &listed.name),
+            ("admin-number", &stored.address, &listed.address),
+            ("admin-mail", &stored.email, &listed.email),
+            ("admin-department", &stored.department, &listed.department),
+            ("admin-role", &stored_role, &listed_role),
+            ("admin-question-state", &stored_state, &listed_state),
         ] {
             // An empty cell keeps the stored value, and so is no difference.
             let differs = !new.is_empty() && old != new;
             for (card, value) in cards.iter_mut().zip([old, new]).filter(|(_, value)| !value.is_empty()) {
-                card.facts.push(CardFact { label, value: value.to_owned(), differs });
+                card.facts.push(CardFact { label: t(label), value: value.clone(), differs });
             }
         }
         cards
@@ -358,19 +338,19 @@ impl PreviewRow {
         };
         let mut options = Vec::new();
         if question.may_be_same {
-            options.push(option("same", "Yes, the same person".to_owned(), self.is_same));
+            options.push(option("same", t("admin-question-same").into(), self.is_same));
         }
         if address == sender {
             return options;
         }
-        let answer = if question.may_be_same { "No, two people" } else { "Yes, hand the number over" };
-        options.push(option(
-            "different",
-            format!("{answer}: keep {holder} too. A number that changes hands loses its history"),
-            self.is_different,
-        ));
+        let (keep, erase) = if question.may_be_same {
+            (t("admin-question-two-keep"), t("admin-question-two-erase"))
+        } else {
+            (t("admin-question-hand-over-keep"), t("admin-question-hand-over-erase"))
+        };
+        options.push(option("different", keep.with("name", holder).into(), self.is_different));
         if !spares_holder {
-            options.push(option("replace", format!("{answer}: erase {holder}"), self.replaces));
+            options.push(option("replace", erase.with("name", holder).into(), self.replaces));
         }
         options
     }
@@ -385,11 +365,11 @@ impl PreviewRow {
         let [is_skipped, is_same, replaces, is_different] = ["skip", "same", "replace", "different"]
             .map(|choice| decisions.contains(&(choice, key.as_str())));
         let (outcome, has_effect) = match RowAction::named(&planned.action) {
-            Some(RowAction::Add) => ("New", true),
-            Some(RowAction::Change) => ("Changes", true),
-            Some(RowAction::Refused) => ("Refused", true),
-            Some(RowAction::Same) => ("Unchanged", false),
-            Some(RowAction::Skipped) | None => ("Skipped", planned.waits),
+            Some(RowAction::Add) => (t("admin-preview-result-add"), true),
+            Some(RowAction::Change) => (t("admin-preview-result-change"), true),
+            Some(RowAction::Refused) => (t("admin-preview-result-refused"), true),
+            Some(RowAction::Same) => (t("admin-preview-result-same"), false),
+            Some(RowAction::Skipped) | None => (t("admin-preview-result-skipped"), planned.waits),
         };
         PreviewRow {
             planned,

@@ -4,6 +4,7 @@ use api::error::{ApiError, ApiResult};
 use serde_json::{Value, json};
 
 use crate::admin::settings::Settings;
+use crate::language::t;
 use crate::visitor::Fields;
 
 /// The values of the form. The texts of a feature that is off are those of FreePBX.
@@ -55,7 +56,7 @@ pub fn set_features(settings: &mut Settings, link: &str, fields: &Fields) -> Api
     // The same form may have removed the link.
     let Some(part) = settings.get_mut(link).and_then(Value::as_object_mut) else { return Ok(()) };
     if is_on("picks_up") && !(is_on("calls") && is_on("pickup")) {
-        return Err(ApiError::bad_request("picking up needs calls from the pages and a prefix", "set both"));
+        return Err(ApiError::bad_request(t("admin-pbx-pickup-incomplete"), t("admin-pbx-set-both")));
     }
     if is_on("calls") {
         let stored = part.get("calls").and_then(Value::as_object).cloned().unwrap_or_default();
@@ -76,10 +77,7 @@ fn changed_calls(mut calls: Settings, fields: &Fields) -> ApiResult<Settings> {
     let allowed: Vec<_> =
         fields.get("allowed").split(',').map(str::trim).filter(|item| !item.is_empty()).collect();
     if allowed.is_empty() {
-        return Err(ApiError::bad_request(
-            "calls from the pages need the numbers that may be called",
-            "write _1XX for the extensions 100 to 199",
-        ));
+        return Err(ApiError::bad_request(t("admin-pbx-no-numbers"), t("admin-pbx-write-pattern")));
     }
     calls.insert("allowed".to_owned(), json!(allowed));
     for name in ["context", "channel", "pickup"] {
