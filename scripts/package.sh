@@ -54,6 +54,7 @@ main() {
   install -Dm644 -t "$root/usr/share/doc/vedette/docs" docs/*.md
   install -Dm644 -t "$root/usr/share/doc/vedette/docs/reference" docs/reference/*.md
   install -Dm644 -t "$root/usr/share/doc/vedette/docs/pictures" docs/pictures/*
+  install -Dm644 -t "$root/usr/share/doc/vedette/docs/recipes" docs/recipes/*
   install -Dm644 crates/vedette/vedette.toml "$root/usr/share/doc/vedette/every-setting.toml"
   # The other files that the manual links to, at the linked paths.
   local file

@@ -1,6 +1,6 @@
 """The parts of docs/kubernetes-edge.md that provider.py runs on this computer: Kamailio, the script that follows the pods, and billing.
 
-The files are the named blocks of that page. Only addresses, folders and the namespace are replaced.
+The files are the named blocks of that page, and those that it links in docs/recipes. Only addresses, folders and the namespace are replaced.
 """
 
 import contextlib
@@ -17,6 +17,7 @@ from edge_phones import USERS
 from run import NAMESPACE, Failed, kubectl, until
 
 PAGE = Path(__file__).resolve().parents[2] / "docs" / "kubernetes-edge.md"
+RECIPES = PAGE.parent / "recipes"
 # The edge's address for the phones, which run on this computer.
 PUBLIC_ADDRESS = "127.0.0.40"
 
@@ -34,8 +35,10 @@ class Recipe:
             self.billing_port = free.getsockname()[1]
 
     def write(self, block: str) -> Path:
-        """Writes a block of the page to a file of its name."""
-        text = dict(re.findall(r"^```\w+ (\S+)\n(.*?)^```$", PAGE.read_text(), re.M | re.S))[block]
+        """Writes a block of the page, or a file of docs/recipes, to a file of its name."""
+        texts = {recipe.stem: recipe.read_text() for recipe in RECIPES.iterdir()}
+        texts.update(re.findall(r"^```\w+ (\S+)\n(.*?)^```$", PAGE.read_text(), re.M | re.S))
+        text = texts[block]
         replacements = {
             "192.0.2.40": PUBLIC_ADDRESS,
             "10.0.0.40": self.address,

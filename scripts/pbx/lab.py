@@ -118,7 +118,9 @@ def blocks(page: str) -> list[tuple[str, str]]:
 
 
 def snippet(name: str) -> str:
-    return dict(block for page in RECIPE_PAGES for block in blocks(page))[name]
+    """Returns the text of the file in docs/recipes, or of the block of a page, that has this name."""
+    files = {file.stem: file.read_text() for file in (ROOT / "docs" / "recipes").iterdir()}
+    return (files | dict(block for page in RECIPE_PAGES for block in blocks(page)))[name]
 
 
 def password(user: str) -> str:
