@@ -125,9 +125,9 @@ class Bench:
         with self.phase("restart", name):
             cluster.launch(binary, name)
             await eventually(cluster.request, name, "GET", "/readyz", timeout=MAX_WAIT, pause=0.1)
-        # Each manager reads billing's list after its start and every ten minutes, and the leader also plans it.
+        # The phones have gone by now, so this phase also has the NOTIFYs that are repeated until their subscriptions expire.
         with self.phase("after_restart", name):
-            await self.wait_until_quiet()
+            await eventually(self.has_read_accounts, name, timeout=MAX_WAIT, pause=1)
 
     @contextlib.contextmanager
     def phase(self, title: str, only: str | None = None) -> Iterator[None]:
@@ -209,6 +209,11 @@ class Bench:
         await self.wait_until_quiet()
         count = (await self.cluster.get("http-1", "/v1/people?limit=1"))["count"]
         expect(count == self.part.people, f"the directory has {count} of {self.part.people} people")
+
+    async def has_read_accounts(self, manager: str) -> None:
+        """Each manager reads billing's list after its start and every ten minutes, and the leader also plans it."""
+        read_at = await self.cluster.metric(manager, 'vedette_work_last_success_timestamp_seconds{kind="people"')
+        expect(any(read_at), f"{manager} has not read the list of accounts")
 
     async def serve_phones(self) -> None:
         cluster = self.cluster
