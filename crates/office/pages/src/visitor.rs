@@ -55,6 +55,8 @@ pub struct Visitor {
     base_url: String,
     /// The page to continue at after a log-in: the requested page with its parameters, or the page of a form.
     path: String,
+    /// False in the answer to an administrator's form, which may have a preview or a link that is shown only once.
+    can_load_again: bool,
     form_token: String,
 }
 
@@ -103,6 +105,7 @@ impl Visitor {
             Method::GET => request.uri.path_and_query().map(ToString::to_string).unwrap_or_default(),
             _ => page_of_form(request.uri.path()).to_owned(),
         };
+        let can_load_again = request.method == Method::GET || !menu::is_within(&path, "/admin");
         let Ok(BaseUrl(base_url)) = BaseUrl::from_request_parts(request, &()).await;
         let is_https = request.extensions.get::<Https>().is_some();
         let form_token = pages.sessions.form_token(&session);
@@ -124,6 +127,7 @@ impl Visitor {
             name,
             base_url,
             path,
+            can_load_again,
             form_token,
         })
     }
@@ -180,7 +184,7 @@ impl Visitor {
             form_token: self.form_token.clone(),
             session: self.session_name(),
             events: String::new(),
-            path: self.path.clone(),
+            path: if self.can_load_again { self.path.clone() } else { String::new() },
         }
     }
 

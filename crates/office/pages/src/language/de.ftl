@@ -796,7 +796,7 @@ admin-show = Anzeigen
 admin-department = Abteilung
 admin-mail = E-Mail-Adresse
 admin-extension = Durchwahl
-admin-number = Nummer
+admin-number = Durchwahl
 admin-no-number = keine Nummer
 admin-role = Rolle
 admin-has-left = ausgeschieden
@@ -851,8 +851,8 @@ admin-people-questions = { $count ->
     [one] 1 offene Frage
    *[other] { $count } offene Fragen
     }
-admin-people-unpaired = { $count } ohne Nummer
-admin-people-search-hint = Name, Nummer oder E-Mail-Adresse
+admin-people-unpaired = { $count } ohne Durchwahl
+admin-people-search-hint = Name, Durchwahl oder E-Mail-Adresse
 admin-person-new = Person hinzufügen
 admin-people-none = Es gibt noch keine Personen
 admin-people-none-hint = Übernehmen Sie die Personen aus einer Personalliste oder der Telefonanlage, oder lassen Sie sie von Entra oder Okta aktuell halten.
@@ -861,13 +861,13 @@ admin-people-sync = Verzeichnisabgleich einrichten
 admin-people-phone = Telefon
 admin-people-login = Anmeldung
 admin-people-question = offene Frage
-admin-people-other-number = andere Nummer gemeldet
+admin-people-other-number = andere Durchwahl gemeldet
 admin-people-registered = verbunden
 admin-people-pages = Seiten der Liste
 admin-people-previous = Zurück
 admin-people-next = Weiter
 admin-people-range = { $first } bis { $last } von { $count }
-admin-people-doubles = Doppelte Einträge suchen
+admin-people-doubles = Personen ohne Durchwahl zuordnen
 admin-people-erasing = wird gelöscht
 admin-people-blocked = gesperrt
 admin-people-single-sign-on = Firmen-Anmeldung
@@ -929,7 +929,7 @@ admin-person-phones = Durchwahl und Telefone
 admin-person-no-phones = Es ist kein Telefon verbunden.
 admin-person-renumber = Durchwahl ändern
 admin-person-new-extension = Neue Durchwahl
-admin-person-swap = Mit der Person tauschen, die sie hat
+admin-person-swap = Falls vergeben: Durchwahlen tauschen
 admin-person-renumber-hint = Rolle, Anmeldung, Weiterleitungen und Plätze in Listen bleiben erhalten. Der Verlauf beider Durchwahlen wird gelöscht, die Person wird abgemeldet, und das Telefon braucht ein neues Passwort.
 admin-person-move = Auf diese Durchwahl umstellen
 admin-person-twice = Doppelt eingetragen?
@@ -967,24 +967,24 @@ admin-erase-export = Zuerst die Daten exportieren
 
 ## Administration: people who are listed twice
 
-admin-pairs-nothing = Es gibt nichts zuzuordnen. Personen ohne Nummer: { $count }.
-admin-pairs-people = Personen ohne Nummer: { $count }
-admin-pairs-hint = Nummern ohne Person: { $count }. Die Telefonanlage schreibt einen Namen vielleicht anders als Ihre Personalliste. Prüfen Sie jeden Vorschlag, oder geben Sie die Nummer der Person ein. Für eine Person mit einer Rolle gibt es keinen Vorschlag. Lassen Sie Personen ohne Telefon aus.
-admin-pairs-wrong-number = { $number } gehört nicht zu den Nummern ohne Person.
-admin-pairs-number-of = Nummer von { $name }
+admin-pairs-nothing = Es gibt nichts zuzuordnen. Personen ohne Durchwahl: { $count }.
+admin-pairs-people = Personen ohne Durchwahl: { $count }
+admin-pairs-hint = Noch nicht zugeordnete Durchwahlen: { $count }. Die Telefonanlage schreibt einen Namen vielleicht anders als Ihre Personalliste. Prüfen Sie jeden Vorschlag, oder geben Sie die Durchwahl der Person ein. Für eine Person mit einer Rolle gibt es keinen Vorschlag. Lassen Sie Personen ohne Telefon aus.
+admin-pairs-wrong-number = { $number } gehört nicht zu den Durchwahlen, die noch zuzuordnen sind.
+admin-pairs-number-of = Durchwahl von { $name }
 admin-pairs-first = Die ersten { $count } werden angezeigt. Weitere folgen, sobald diese zusammengeführt sind. Sie können Einträge auch auf der Seite einer Person zusammenführen.
-admin-pairs-entry = Eintrag der Nummer
+admin-pairs-entry = Name in der Telefonanlage
 admin-pairs-same = Dieselbe Person
 admin-pairs-no-suggestion = kein Vorschlag
 admin-pairs-merge = Zusammenführen
-admin-pairs-entries = Nummern ohne Person
-admin-pairs-effect = Die Nummer bleibt mit ihren Telefonen und ihrem Verlauf erhalten und bekommt die Anmeldungen beider Einträge und die höhere Rolle. Das Zusammenführen lässt sich nicht rückgängig machen.
+admin-pairs-entries = Noch nicht zugeordnete Durchwahlen
+admin-pairs-effect = Die Durchwahl bleibt mit ihren Telefonen und ihrem Verlauf erhalten und bekommt die Anmeldungen beider Einträge und die höhere Rolle. Das Zusammenführen lässt sich nicht rückgängig machen.
 admin-pairs-merge-ticked = Markierte Personen zusammenführen
-admin-pairs-merge-all = Alle zusammenführen, die hier eine Nummer haben
+admin-pairs-merge-all = Alle zusammenführen, die hier eine Durchwahl haben
 admin-pairs-shared = Gemeinsam genutzte E-Mail-Adressen
 admin-pairs-shared-hint = Für die Anmeldung und für Teams gilt eine E-Mail-Adresse nur für die eine Person, die sich damit anmeldet. Geben Sie den anderen eigene Adressen, oder führen Sie die Einträge derselben Person zusammen.
 admin-pairs-unchecked = es ist noch nichts zusammengeführt
-admin-pairs-check = prüfen Sie die Namen in der Spalte „Eintrag der Nummer“ und führen Sie dann erneut zusammen
+admin-pairs-check = prüfen Sie jeweils „Name in der Telefonanlage“ und führen Sie dann erneut zusammen
 admin-pairs-merged = Zusammengeführte Paare: { $count }.
 
 ## Administration: invitations
@@ -1010,7 +1010,7 @@ admin-invitations-include = um verlorene Links zu ersetzen, schließen Sie die b
 
 admin-import-questions = Offene Fragen
 admin-import-preview = Vorschau des Imports
-admin-import-waiting = Änderungen, die auf eine Entscheidung warten
+admin-import-waiting = Offene Fragen
 admin-import-source = Wo sind Ihre Personen erfasst?
 admin-import-from-file = In einer Datei
 admin-import-from-file-hint = Excel, CSV oder ein Export
@@ -1108,7 +1108,7 @@ admin-summary-refused = { $count } abgelehnt
 ## Administration: the questions of an import
 
 admin-question-heading = Ist das dieselbe Person?
-admin-question-hint = Dieselbe Person behält Rolle, Anmeldung, Weiterleitungen und Verlauf. Eine andere Person beginnt ohne sie. Bis Sie antworten, wird der neue Eintrag nicht gespeichert, und das Telefonpasswort seiner Nummer gilt für diese Seiten nicht.
+admin-question-hint = Dieselbe Person behält Rolle, Anmeldung, Weiterleitungen und Verlauf. Eine andere Person beginnt ohne sie. Bis Sie antworten, wird der neue Eintrag nicht gespeichert, und das Telefonpasswort seiner Durchwahl gilt für diese Seiten nicht.
 admin-question-differs = (weicht ab)
 admin-question-keep = Diesen Eintrag behalten
 admin-question-later = Später entscheiden
@@ -1119,18 +1119,18 @@ admin-question-new = Neu
 admin-question-state = Stand
 admin-question-listed-again = wieder in der Liste
 admin-question-waits = { $name } ({ $address }): { $reason }
-admin-question-uncertain = Diese beiden Einträge haben etwas gemeinsam. Ist das dieselbe Person?
-admin-question-holder = Bei jeder Antwort kann { $name } die Nummer verlieren.
+admin-question-uncertain = Diese beiden Einträge ähneln sich. Ist das dieselbe Person?
+admin-question-holder = Bei jeder Antwort kann { $name } die Durchwahl verlieren.
 admin-question-returns = { $stored } ist ausgeschieden und scheint als { $listed } zurückzukehren. Ist das dieselbe Person?
 admin-question-renamed = { $stored } war ausgeschieden, ist in den letzten sieben Tagen zurückgekehrt und heißt jetzt { $listed }. Ist das dieselbe Person?
 admin-question-new-id = { $stored } wird unter einer neuen Kennung geführt, als { $listed }. Ist das dieselbe Person?
-admin-question-new-name = Die Nummer von { $stored } ist jetzt für { $listed } eingetragen. Ist das dieselbe Person?
-admin-question-in-use = { $listed } hat eine Nummer, die { $stored } noch nicht abgegeben hat. Es sind zwei Personen. Soll die Nummer übergeben werden?
+admin-question-new-name = Die Durchwahl gehört bisher { $stored }; gemeldet wird jetzt { $listed }. Ist das dieselbe Person?
+admin-question-in-use = { $listed } hat eine Durchwahl, die { $stored } noch nicht abgegeben hat. Es sind zwei Personen. Soll die Durchwahl übergeben werden?
 admin-question-same = Ja, dieselbe Person
-admin-question-two-keep = Nein, zwei Personen: auch { $name } behalten. Eine Nummer, die weitergegeben wird, verliert ihren Verlauf
+admin-question-two-keep = Nein, zwei Personen: auch { $name } behalten. Wer eine Durchwahl abgibt, bleibt ohne sie, und ihr Verlauf wird gelöscht
 admin-question-two-erase = Nein, zwei Personen: { $name } löschen
-admin-question-hand-over-keep = Ja, Nummer übergeben: auch { $name } behalten. Eine Nummer, die weitergegeben wird, verliert ihren Verlauf
-admin-question-hand-over-erase = Ja, Nummer übergeben: { $name } löschen
+admin-question-hand-over-keep = Ja, Durchwahl übergeben: auch { $name } behalten, ohne diese Durchwahl. Ihr Verlauf wird gelöscht
+admin-question-hand-over-erase = Ja, Durchwahl übergeben: { $name } löschen
 
 ## Administration: the columns and encodings of a file
 
@@ -1215,7 +1215,7 @@ admin-pbx-allowed-hint = _1XX steht für 100 bis 199; nennen Sie auch die Parkpl
 admin-pbx-context = Kontext des Wählplans
 admin-pbx-context-hint-asterisk = bei FreePBX from-internal
 admin-pbx-context-hint-freeswitch = bei FusionPBX leer, sonst meist default
-admin-pbx-channel = Telefon des Anrufers
+admin-pbx-channel = Kanal des eigenen Telefons
 admin-pbx-channel-hint = leer für PJSIP/{ "{user}" }
 admin-pbx-picks-up = Anrufe von Kollegen heranholen
 admin-pbx-picks-up-hint = braucht Anrufe von den Seiten aus, aber kein weiteres Recht
@@ -1343,7 +1343,7 @@ admin-company-questions = { $count ->
         [one] 1 Frage zu einer Person ist offen; ein Name oder eine Nummer kann daher veraltet sein.
        *[other] { $count } Fragen zu Personen sind offen; Namen oder Nummern können daher veraltet sein.
     } Antworten Sie auf der Seite „Personen“.
-admin-company-unpaired = Manche Personen sind vielleicht doppelt eingetragen. Personen ohne Nummer: { $people }. Nummern ohne Person: { $numbers }. Ordnen Sie sie auf der Seite „Personen“ einander zu.
+admin-company-unpaired = Manche Personen sind vielleicht doppelt eingetragen. Personen ohne Durchwahl: { $people }. Noch nicht zugeordnete Durchwahlen: { $numbers }. Ordnen Sie sie auf der Seite „Personen“ einander zu.
 
 ## Administration: lists
 
@@ -1362,7 +1362,7 @@ admin-lists-slots = Plätze
 admin-lists-slots-hint = wie auf den Tasten der Telefone, etwa 701..708 oder park+*5901
 admin-lists-parking-hint = Die Seite „Kollegen“ zeigt die Anrufe, die auf diesen Plätzen warten.
 admin-lists-add = Liste hinzufügen
-admin-lists-name-hint = für ihre Adresse; keine Durchwahl
+admin-lists-name-hint = wird zur Adresse der Liste; keine Durchwahl
 admin-lists-name-example = vertrieb
 admin-lists-people = Personen
 admin-lists-people-hint = eine pro Zeile, in der Reihenfolge der Telefontasten
@@ -1464,7 +1464,7 @@ admin-tokens-never = nie
 admin-tokens-of-provider = Von Ihrem Anbieter festgelegt
 admin-tokens-in-file = Die Tokens der Konfigurationsdatei sind hier nicht aufgeführt.
 admin-tokens-title = Tokens
-admin-tokens-screen = Anzeige
+admin-tokens-screen = Wandanzeige
 admin-tokens-screen-rights = Zeigt, wer verfügbar ist, und ändert nichts.
 admin-tokens-user = Eine Person
 admin-tokens-user-rights = Lässt ein Programm den Status einer Person lesen und setzen.
@@ -1553,7 +1553,7 @@ admin-login-issuer = Aussteller-URL (Issuer)
 admin-login-issuer-hint = leer schaltet die Firmen-Anmeldung aus
 admin-login-client = Client-ID
 admin-login-secret = Geheimer Clientschlüssel
-admin-login-secret-hint = leer behält einen gespeicherten Schlüssel
+admin-login-secret-hint = leer lassen, um den Schlüssel zu behalten
 admin-login-save = Speichern und testen
 admin-login-accepted = Was zugelassen ist
 admin-login-required = Personen melden sich an mit

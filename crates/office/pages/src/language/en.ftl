@@ -579,7 +579,7 @@ admin-people-pages = Pages of people
 admin-people-previous = Previous
 admin-people-next = Next
 admin-people-range = { $first } to { $last } of { $count }
-admin-people-doubles = Find doubles
+admin-people-doubles = Pair people without a number
 admin-people-erasing = being erased
 admin-people-blocked = blocked
 admin-people-single-sign-on = Single sign-on
@@ -842,9 +842,9 @@ admin-question-new-id = { $stored } is listed under a new id, as { $listed }. Is
 admin-question-new-name = The number of { $stored } is listed for { $listed }. Is this the same person?
 admin-question-in-use = { $listed } has a number that { $stored } has not given up. They are two people. Hand the number over?
 admin-question-same = Yes, the same person
-admin-question-two-keep = No, two people: keep { $name } too. A number that changes hands loses its history
+admin-question-two-keep = No, two people: keep { $name } too. If a number changes hands, its holder is left without it, and its history is deleted
 admin-question-two-erase = No, two people: erase { $name }
-admin-question-hand-over-keep = Yes, hand the number over: keep { $name } too. A number that changes hands loses its history
+admin-question-hand-over-keep = Yes, hand the number over: keep { $name } too, without this number. Its history is deleted
 admin-question-hand-over-erase = Yes, hand the number over: erase { $name }
 
 ## Administration: the columns and encodings of a file

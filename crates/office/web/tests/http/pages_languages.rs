@@ -92,10 +92,11 @@ async fn each_page_and_the_question_of_an_import_are_in_the_language_of_the_admi
     for part in [
         "<strong>Gespeichert</strong><dl><dt>Name</dt>",
         "noch nicht abgegeben hat. Es sind zwei Personen.",
-        "\"replace:2\">Ja, Nummer übergeben: Cy löschen",
+        "\"replace:2\">Ja, Durchwahl übergeben: Cy löschen",
     ] {
         assert!(preview.contains(part), "{part}: {preview}");
     }
+    assert!(!preview.contains("name=\"language\""), "a choice of the language would lose the preview");
     assert!(refused.contains(">Es ist keine Datei ausgewählt, oder die Datei ist leer: wählen"), "{refused}");
 }
 
