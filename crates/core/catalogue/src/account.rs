@@ -82,15 +82,10 @@ pub(crate) fn changed(person: &Person, fields: &PersonFields) -> Result<Option<S
             return Ok(without_password);
         }
         _ if before.ha1s.is_empty() => {
-            return Err(
-                Invalid.because(format!("{address} has no account for phones"), "set the SIP password too")
-            );
+            return Err(Invalid.because(reasons::no_phone_account(&address), reasons::set_sip_password()));
         }
         _ if login != before.login => {
-            return Err(Invalid.because(
-                "the stored password is valid only with the present login",
-                "set the SIP password too",
-            ));
+            return Err(Invalid.because(reasons::password_of_login(), reasons::set_sip_password()));
         }
         _ => before.ha1s,
     };

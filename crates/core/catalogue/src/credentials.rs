@@ -117,7 +117,7 @@ impl Editor<'_> {
     pub fn new_credential(&self, mut credential: Pass, now: u64) -> Result<Pass, BadChange> {
         credential.began = now;
         if credential.ends != 0 && credential.ends <= now {
-            return Err(Invalid.because("the end is in the past", "write a later one, or none"));
+            return Err(Invalid.because(reasons::end_passed(), reasons::write_later_end()));
         }
         if let Some(Maker::Token(key)) = Maker::of(&credential) {
             let ended = || Forbidden.because(reasons::token_ended(), "use another token");
@@ -143,10 +143,9 @@ impl Editor<'_> {
                         self.check_role(&person)?;
                     }
                     if is_blocked(&person) {
-                        return Err(Forbidden.because(
-                            format!("{} is blocked", person.address),
-                            "an administrator must end the block first",
-                        ));
+                        return Err(
+                            Forbidden.because(reasons::person_blocked(&person.address), reasons::end_block())
+                        );
                     }
                     (credential.address, credential.person) = (person.address, person.id);
                 }
@@ -158,10 +157,7 @@ impl Editor<'_> {
                     ));
                 }
                 None => {
-                    return Err(Missing.because(
-                        format!("the directory has no person with the address {address}"),
-                        "add the person first",
-                    ));
+                    return Err(Missing.because(reasons::no_person(&address), reasons::add_person()));
                 }
             }
         }
@@ -185,8 +181,8 @@ impl Editor<'_> {
             || credential.name.contains(|letter: char| letter.is_control() || letter == '@')
         {
             return Err(Invalid.because(
-                format!("{:?} cannot be the name of a token", credential.name),
-                format!("write 1 to {MAX_NAME} characters without @"),
+                reasons::no_token_name().about(&format_args!("{:?}", credential.name)),
+                reasons::write_token_name(&MAX_NAME),
             ));
         }
         if credential.sees_colleagues && credential.role() != Role::User {
@@ -239,8 +235,8 @@ impl Editor<'_> {
         };
         match tenancy.credentials(rights, PassKind::Token, "", now).iter().any(has_name) {
             true => Err(Conflict.because(
-                format!("there is a token {:?} already", credential.name),
-                "choose another name, or revoke that token",
+                reasons::token_exists(&format_args!("{:?}", credential.name)),
+                reasons::rename_or_revoke(),
             )),
             false => Ok(()),
         }

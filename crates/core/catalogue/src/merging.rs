@@ -27,31 +27,22 @@ impl Editor<'_> {
         let mut staying = self.movable(first)?;
         let mut moving = self.movable(second)?;
         if first == second {
-            return Err(
-                Invalid.because(format!("{first} is named twice"), "name the other entry of this person")
-            );
+            return Err(Invalid.because(reasons::named_twice(&first), reasons::name_other_entry()));
         }
         if domain_of(first) != domain_of(second) {
-            return Err(Invalid.because(
-                format!("{second} is in another domain than {first}, where other rules apply"),
-                "erase one entry, and add its address as an alias",
-            ));
+            return Err(Invalid.because(reasons::merge_domains(&second, &first), reasons::erase_and_alias()));
         }
         let has_phone = |person: &Person| has_number(person) && !person.is_missing;
         if has_phone(&moving) && !has_phone(&staying) {
             std::mem::swap(&mut moving, &mut staying);
         }
         if moving.is_supplied && !moving.is_missing && !self.has_accounts {
-            return Err(Conflict.because(
-                format!("the account {} would add the second entry again", moving.address),
-                "remove it in billing or the accounts file first, or keep that address",
-            ));
+            return Err(
+                Conflict.because(reasons::merge_supplied(&moving.address), reasons::remove_account_first())
+            );
         }
         if scim_id(&moving).is_some() && scim_id(&staying).is_some() {
-            return Err(Conflict.because(
-                "the user directory has a user for each of the two entries",
-                "if they are really one person, delete one of these users there first",
-            ));
+            return Err(Conflict.because(reasons::merge_two_users(), reasons::delete_one_user()));
         }
         if moving.addresses.len() + staying.addresses.len() > MAX_ADDRESSES {
             return Err(Conflict.because(
@@ -77,23 +68,19 @@ impl Editor<'_> {
             let person = self.address(&pair.person)?;
             let merge = self.merge(entry.as_str(), person.as_str())?;
             if has_number(&merge.moving) || has_left(&merge.staying) {
-                return Err(Conflict.because(
-                    format!("{person} and {entry} are not a person without a number and an active number"),
-                    "erase a leaver first; the page of a person, and `vedette ctl people merge`, merge any two entries",
-                ));
+                return Err(Conflict.because(reasons::bad_pair(&person, &entry), reasons::merge_on_page()));
             }
             for stored in [&merge.moving, &merge.staying] {
                 let address = &stored.address;
                 if !named.insert(address.clone()) {
-                    return Err(Invalid.because(format!("{address} is in two pairs"), "keep one of them"));
+                    return Err(Invalid.because(reasons::in_two_pairs(&address), reasons::keep_one_pair()));
                 }
                 // A merge cannot be undone, and the address may have changed hands since the administrator saw it.
                 let id = if address == entry.as_str() { &pair.entry_id } else { &pair.person_id };
                 if !id.is_empty() && u64::from_str_radix(id, 16) != Ok(stored.id) {
-                    return Err(Conflict.because(
-                        format!("{address} is another person than in the list of pairs"),
-                        "read that list again; nothing was changed",
-                    ));
+                    return Err(
+                        Conflict.because(reasons::pair_changed(&address), reasons::read_pairs_again())
+                    );
                 }
             }
             command.changes.extend(merge.command().changes);

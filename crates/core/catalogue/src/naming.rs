@@ -81,7 +81,7 @@ impl Tenancy {
             (several, _) => {
                 return Err(BadChangeKind::Invalid.because(
                     reasons::ambiguous().about(&format_args!("{name:?}")),
-                    format!("write one of {}", listed(several)),
+                    reasons::write_among(&listed(several)),
                 ));
             }
         }
@@ -96,10 +96,10 @@ impl Tenancy {
         match (&similar[..], &keys[..]) {
             ([], [only]) if !name.trim().contains(' ') => Ok(only.clone()),
             ([], _) => Err(BadChangeKind::Missing
-                .because(format!("no person has the name {name:?}"), reasons::write_domain())),
+                .because(reasons::no_such_name(&format_args!("{name:?}")), reasons::write_domain())),
             (similar, _) => Err(BadChangeKind::Missing.because(
-                format!("no person has the name {name:?}"),
-                format!("did you mean {}?", listed(similar)),
+                reasons::no_such_name(&format_args!("{name:?}")),
+                reasons::did_you_mean(&listed(similar)),
             )),
         }
     }

@@ -36,13 +36,12 @@ pub enum Continuity {
 impl Editor<'_> {
     /// Reads an address that the rights cover.
     pub fn address(&self, text: &str) -> Result<PresentityKey, BadChange> {
-        let key = PresentityKey::read(text)
-            .map_err(|bad| Invalid.because(bad.fault().to_string(), bad.remedy().to_string()))?;
+        let key = PresentityKey::read(text).map_err(|bad| Invalid.because(bad.fault(), bad.remedy()))?;
         let domain = key.domain();
         if !covers(self.rights, domain) {
             return Err(Forbidden.because(
-                format!("{domain} is no domain of this log-in"),
-                format!("use {}", self.rights.domains.join(" or ")),
+                reasons::foreign_domain(&domain),
+                reasons::use_domain(&self.rights.domains.join(" or ")),
             ));
         }
         match self.tenancy.tenant_of(domain) {
@@ -84,10 +83,7 @@ impl Editor<'_> {
         let mut person = match before.clone() {
             Some(owner) if owner.address != address.as_str() => return Err(taken(address.as_str(), &owner)),
             Some(owner) if owner.erasure > 0 => {
-                return Err(Conflict.because(
-                    format!("the former holder of {address} is being erased"),
-                    reasons::login_in_seconds(),
-                ));
+                return Err(Conflict.because(reasons::being_erased(&address), reasons::login_in_seconds()));
             }
             Some(person) => person,
             None => Person { id: new_id.max(1), address: address.to_string(), ..Person::default() },
@@ -217,8 +213,8 @@ impl Editor<'_> {
                     let is_name = user.contains(char::is_alphanumeric) && !user.contains([' ', '/']);
                     if !is_name && !party.text.contains('@') {
                         return Err(Invalid.because(
-                            format!("{:?} is no number and no address", party.text),
-                            "write one such as 101, +43 1 2345 or anna",
+                            reasons::no_alias().about(&format_args!("{:?}", party.text)),
+                            reasons::write_alias(),
                         ));
                     }
                     self.address(key.as_str())?;
@@ -235,8 +231,8 @@ impl Editor<'_> {
                     );
                     if addresses.len() > MAX_ADDRESSES {
                         return Err(Invalid.because(
-                            format!("{main} has more than {MAX_ADDRESSES} aliases"),
-                            "remove some",
+                            reasons::many_aliases(&main, &MAX_ADDRESSES),
+                            reasons::remove_aliases(),
                         ));
                     }
                 }
@@ -322,15 +318,9 @@ pub fn differences(before: &Person, after: &Person) -> Vec<&'static str> {
 
 fn taken(name: &str, owner: &Person) -> BadChange {
     if name == owner.address {
-        return Conflict.because(
-            format!("{name} is the main address of a person"),
-            "merge the two, or erase that person first",
-        );
+        return Conflict.because(reasons::main_address_taken(&name), reasons::merge_or_erase());
     }
-    Conflict.because(
-        format!("{name} is an address or the login of {}", owner.address),
-        "remove it from that person first",
-    )
+    Conflict.because(reasons::alias_taken(&name, &owner.address), reasons::remove_from_person())
 }
 
 fn role(typed: &str) -> Result<Role, BadChange> {

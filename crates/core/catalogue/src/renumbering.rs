@@ -29,8 +29,8 @@ impl Editor<'_> {
         match self.aliases(present, &[typed.to_owned()])?.as_slice() {
             [address] => Ok(address.clone()),
             _ => Err(Invalid.because(
-                format!("{typed:?} is not a new extension for {present}"),
-                "write one other number, such as 205",
+                reasons::no_new_extension(&present).about(&format_args!("{typed:?}")),
+                reasons::write_other_number(),
             )),
         }
     }
@@ -40,20 +40,15 @@ impl Editor<'_> {
         let person = self.movable(from.as_str())?;
         let other = self.tenancy.catalogue.person(to).filter(|other| swaps && other.address == to);
         if swaps && other.is_none() {
-            return Err(Conflict.because(
-                format!("no person has {to} as the main address"),
-                "change the extension without a swap",
-            ));
+            return Err(Conflict.because(reasons::no_swap_partner(&to), reasons::without_swap()));
         }
         // The next list of accounts would undo the change, or erase the person as the former holder of the address.
         let follows_account = |person: &&Person| {
             person.is_supplied && !person.is_missing && !person.supplier_id.is_empty() && !self.has_accounts
         };
         if let Some(supplied) = [&person].into_iter().chain(&other).find(follows_account) {
-            return Err(Conflict.because(
-                format!("billing or the accounts file decides by its person id who has {}", supplied.address),
-                "change the extension there",
-            ));
+            return Err(Conflict
+                .because(reasons::extension_supplied(&supplied.address), reasons::change_extension_there()));
         }
         let mut wishes = BTreeMap::from([(person.address, to.to_owned())]);
         if swaps {
@@ -156,21 +151,14 @@ impl Editor<'_> {
     pub(crate) fn movable(&self, address: &str) -> Result<Person, BadChange> {
         self.address(address)?;
         let Some(person) = self.tenancy.catalogue.person(address) else {
-            return Err(Missing.because(
-                format!("the directory has no person with the address {address}"),
-                "check the address",
-            ));
+            return Err(Missing.because(reasons::no_person(&address), reasons::check_person_address()));
         };
         if person.address != address {
-            return Err(Conflict.because(
-                format!("{address} is an alias or a login"),
-                "name the main address of the person, or change the aliases",
-            ));
+            return Err(Conflict.because(reasons::is_alias(&address), reasons::name_main_address()));
         }
         self.check_role(&person)?;
         if self.tenancy.catalogue.is_closed(address) {
-            return Err(Conflict
-                .because(format!("{address} is being erased or renumbered"), reasons::login_in_seconds()));
+            return Err(Conflict.because(reasons::being_changed(&address), reasons::login_in_seconds()));
         }
         Ok(person)
     }
@@ -178,16 +166,14 @@ impl Editor<'_> {
     fn occupied(&self, address: &str) -> BadChange {
         let owner = self.tenancy.catalogue.person(address).unwrap_or_default();
         if owner.address != address {
-            return Conflict.because(
-                format!("{address} is an alias or the login of another person"),
-                "remove it from that person first",
-            );
+            return Conflict.because(reasons::alias_of_other(&address), reasons::remove_from_person());
         }
-        let name = if owner.name.is_empty() { "another person" } else { &owner.name };
-        Conflict.because(
-            format!("{address} is the extension of {name}"),
-            "swap the two, merge them if they are one person, or give that person another extension",
-        )
+        let fault = if owner.name.is_empty() {
+            reasons::extension_of_other(&address)
+        } else {
+            reasons::extension_of(&address, &owner.name)
+        };
+        Conflict.because(fault, reasons::swap_or_merge())
     }
 }
 

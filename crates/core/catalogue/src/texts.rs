@@ -95,8 +95,7 @@ pub fn email(what: &str, typed: &str) -> Result<String, BadChange> {
     let is_address = matches!(address.split('@').collect::<Vec<_>>()[..], [user, domain] if !user.is_empty() && !domain.is_empty());
     match address.is_empty() || is_address && !address.contains([' ', ',', ';']) {
         true => Ok(address),
-        false => {
-            Err(Invalid.because(format!("{text:?} is not one mail address"), "write it as anna@example.com"))
-        }
+        false => Err(Invalid
+            .because(reasons::no_mail_address().about(&format_args!("{text:?}")), reasons::write_mail())),
     }
 }

@@ -123,10 +123,7 @@ fn checked(
 ) -> Result<Vec<ResourceEntry>, Reason> {
     match entries.len() {
         0..=MAX_ENTRIES => entries.into_iter().map(|entry| normalised(entry, domain, form)).collect(),
-        count => {
-            Err(Reason::from(format!("the list {address} has {count} entries"))
-                .and(reasons::limit(&MAX_ENTRIES)))
-        }
+        count => Err(reasons::list_entries(&address, &count).and(reasons::limit(&MAX_ENTRIES))),
     }
 }
 

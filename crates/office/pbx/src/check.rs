@@ -13,6 +13,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use control_link::{AmiEndpoint, AmiFeatures};
 use proxy::upstream::locate::Destination;
+use reasons::Reason;
 use sip::remote::{RemoteServer, SOURCE};
 use sip::{Message, Name, PbxKind};
 
@@ -60,7 +61,7 @@ pub struct CheckFinding {
     /// The setting that the finding is about.
     pub part: &'static str,
     pub verdict: CheckVerdict,
-    pub text: String,
+    pub text: Reason,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -96,7 +97,11 @@ impl PbxAnswers {
     pub fn findings(&self, pbx: &CheckedPbx, served: &[String]) -> Vec<CheckFinding> {
         let mut all = Vec::new();
         let mut add = |part, found: Vec<(CheckVerdict, String)>| {
-            all.extend(found.into_iter().map(|(verdict, text)| CheckFinding { part, verdict, text }));
+            all.extend(found.into_iter().map(|(verdict, text)| CheckFinding {
+                part,
+                verdict,
+                text: text.into(),
+            }));
         };
         add("server", self.of_server());
         add("kind", self.of_kind(pbx));

@@ -184,7 +184,7 @@ fn check_combination(settings: &PbxSettings) -> Result<(), BadPbx> {
 fn kind(name: &str) -> Result<PbxKind, BadPbx> {
     PbxKind::parse(name.trim()).ok_or_else(|| {
         let names = PbxKind::ALL.map(PbxKind::name).join(", ");
-        BadPbx::Invalid(format!("`kind`: {name:?} is not known; use one of {names}"))
+        BadPbx::Invalid(format!("`kind`: {name:?} is not known; use one of {names}").into())
     })
 }
 
@@ -193,9 +193,9 @@ fn network(text: &str) -> Result<IpNet, BadPbx> {
         return Ok(address.to_canonical().into());
     }
     text.trim().parse::<IpNet>().map(|network| network.trunc()).map_err(|_| {
-        BadPbx::Invalid(format!(
-            "`proxies`: {text:?} is no address and no network; write it like 192.0.2.0/24"
-        ))
+        BadPbx::Invalid(
+            format!("`proxies`: {text:?} is no address and no network; write it like 192.0.2.0/24").into(),
+        )
     })
 }
 
@@ -208,8 +208,8 @@ fn sip_server(text: &str, guard: Option<&Guard>) -> Result<Destination, BadPbx> 
     if has_other_parameters || text.contains(['@', '?', '/']) {
         return Err(invalid("server", &format!("has more than a host, a port and a transport; {remedy}")));
     }
-    let server =
-        Destination::parse(text).map_err(|bad| BadPbx::Invalid(format!("`server`: {bad}; {remedy}")))?;
+    let server = Destination::parse(text)
+        .map_err(|bad| BadPbx::Invalid(format!("`server`: {bad}; {remedy}").into()))?;
     guarded("server", server, guard)
 }
 
@@ -230,10 +230,13 @@ fn always(settings: &PbxSettings, limits: &PbxLimits) -> Result<BTreeSet<Present
             .ok()
             .filter(|address| address.domain() == settings.domain && !name.starts_with('_'));
         address.ok_or_else(|| {
-            BadPbx::Invalid(format!(
-                "`always`: {name:?} is no name in {}; write single names such as \"101\"",
-                settings.domain
-            ))
+            BadPbx::Invalid(
+                format!(
+                    "`always`: {name:?} is no name in {}; write single names such as \"101\"",
+                    settings.domain
+                )
+                .into(),
+            )
         })
     };
     let is_range = |name: &str| {

@@ -329,7 +329,7 @@ fn lit_statuses(field: &str, names: &[String]) -> Result<Vec<Status>, BadPbx> {
     let status = |name: &String| {
         Status::parse(name).filter(|status| *status != Status::Available).ok_or_else(|| {
             let names: Vec<_> = Status::names().filter(|name| *name != Status::Available.name()).collect();
-            BadPbx::Invalid(format!("`{field}`: {name:?} lights no lamp; use {}", names.join(", ")))
+            BadPbx::Invalid(format!("`{field}`: {name:?} lights no lamp; use {}", names.join(", ")).into())
         })
     };
     names.iter().map(status).collect()
@@ -341,7 +341,7 @@ pub(crate) fn allowed(field: &str, texts: &[String]) -> Result<Numbers, BadPbx> 
     }
     let mut allowed = Numbers::default();
     for text in texts {
-        allowed.add(text).map_err(|bad| BadPbx::Invalid(format!("`{field}`: {bad}")))?;
+        allowed.add(text).map_err(|bad| BadPbx::Invalid(reasons::setting(&field).because(bad.reason())))?;
     }
     Ok(allowed)
 }
@@ -357,16 +357,16 @@ fn rate(field: &str, per_minute: u32, limits: &PbxLimits) -> Result<u32, BadPbx>
 
 fn name(field: &str, text: &str) -> Result<String, BadPbx> {
     let refusal = || {
-        BadPbx::Invalid(format!(
-            "`{field}`: {text:?} is no name in a dialplan; use letters, digits and *#+-_."
-        ))
+        let fault = reasons::no_dialplan_name().about(&format_args!("{text:?}"));
+        BadPbx::Invalid(reasons::setting(&field).because(fault))
     };
     is_name(text).then(|| text.to_owned()).ok_or_else(refusal)
 }
 
 fn template(field: &str, text: &str, example: &str) -> Result<NameTemplate, BadPbx> {
     NameTemplate::parse(text).ok_or_else(|| {
-        BadPbx::Invalid(format!("`{field}`: {text:?} is not one name with {{user}}; write it like {example}"))
+        let fault = reasons::no_name_template(&"{user}", &example).about(&format_args!("{text:?}"));
+        BadPbx::Invalid(reasons::setting(&field).because(fault))
     })
 }
 

@@ -78,7 +78,7 @@ impl CheckedPbx {
                 return Err(BadPbx::Invalid(format!(
                     "`domains`: {taken:?} belongs to the PBX of {}, and a domain has one PBX; change or remove that entry first",
                     other.domain
-                )));
+                ).into()));
             }
         }
         Ok(())

@@ -95,7 +95,7 @@ impl Pbxs {
     fn networks(&self, domain: &str) -> Result<&[IpNet], BadPbx> {
         let networks = self.domains.get(&connectors::normalized(domain.trim())).map(Vec::as_slice);
         networks.ok_or_else(|| {
-            BadPbx::Invalid(format!("`domain`: {domain:?} is not served here; use one of `domains`"))
+            BadPbx::Invalid(format!("`domain`: {domain:?} is not served here; use one of `domains`").into())
         })
     }
 }
@@ -115,8 +115,9 @@ fn read_password(
     if password.is_some() {
         return Err(invalid(field, &format!("and `{field}_file` exclude each other; remove one")));
     }
-    let unreadable =
-        |reason: String| BadPbx::Invalid(format!("`{field}_file`: cannot read {}: {reason}", file.display()));
+    let unreadable = |reason: String| {
+        BadPbx::Invalid(format!("`{field}_file`: cannot read {}: {reason}", file.display()).into())
+    };
     let path = settings::in_home(file.clone(), std::env::var_os("HOME").as_deref()).map_err(unreadable)?;
     let bytes = std::fs::read(path).map_err(|error| unreadable(error.to_string()))?;
     let decoded = settings::decode(&bytes).map_err(|problem| unreadable(problem.to_string()))?;

@@ -156,8 +156,8 @@ fn parse(sent: &[u8]) -> Result<PbxSettings, BadPbx> {
     fields.remove(ADDED);
     let value = ::settings::parse("pbx.json", &Value::Object(fields).to_string());
     value.and_then(PbxSettings::deserialize).map_err(|problem| match problem.key() {
-        key if key.is_empty() => BadPbx::Invalid(problem.to_string()),
-        key => BadPbx::Invalid(format!("`{key}`: {problem}")),
+        key if key.is_empty() => BadPbx::Invalid(problem.to_string().into()),
+        key => BadPbx::Invalid(format!("`{key}`: {problem}").into()),
     })
 }
 

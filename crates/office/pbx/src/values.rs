@@ -40,7 +40,7 @@ impl Default for PbxLimits {
 #[error("{}", self.reason())]
 pub enum BadPbx {
     /// The field, the reason and the remedy.
-    Invalid(String),
+    Invalid(Reason),
     Private(&'static str, std::net::IpAddr),
     ForOperators(&'static str),
 }
@@ -48,7 +48,7 @@ pub enum BadPbx {
 impl BadPbx {
     pub fn reason(&self) -> Reason {
         match self {
-            BadPbx::Invalid(text) => text.as_str().into(),
+            BadPbx::Invalid(reason) => reason.clone(),
             BadPbx::Private(field, address) => {
                 format!("`{field}`: the address {address} is not public").into()
             }
@@ -68,7 +68,7 @@ pub(crate) fn guarded(
     match guard.unwrap_or(&Guard::default()).check_host(&host) {
         Err(Forbidden::Address(address)) if guard.is_some() => Err(BadPbx::Private(field, address)),
         Ok(()) | Err(Forbidden::Address(_)) => Ok(server),
-        Err(forbidden) => Err(BadPbx::Invalid(format!("`{field}`: {forbidden}"))),
+        Err(forbidden) => Err(BadPbx::Invalid(format!("`{field}`: {forbidden}").into())),
     }
 }
 
@@ -95,5 +95,5 @@ pub(crate) fn account(
 }
 
 pub(crate) fn invalid(field: &str, rest: &str) -> BadPbx {
-    BadPbx::Invalid(format!("`{field}` {rest}"))
+    BadPbx::Invalid(format!("`{field}` {rest}").into())
 }

@@ -323,7 +323,7 @@ impl BadAddress {
     /// Returns the suggestion.
     pub fn remedy(&self) -> Reason {
         match &self.instead {
-            Some(uri) => format!("write {uri}").into(),
+            Some(uri) => reasons::write_instead(&uri),
             None => reasons::write_address(&EXAMPLE),
         }
     }
@@ -353,15 +353,11 @@ impl Flaw {
             Flaw::Scheme => reasons::scheme(),
             Flaw::Number => reasons::number_domain(),
             Flaw::Slashes => reasons::slashes(),
-            Flaw::Escape => "two hexadecimal digits must follow each %, and a % itself is written %25".into(),
+            Flaw::Escape => reasons::bad_escape(),
             Flaw::SecondAt => reasons::two_ats(),
-            Flaw::Character(' ') => "the user begins or ends with a space".into(),
-            Flaw::Character(c) if is_around(c) => {
-                format!("the user holds the quotation mark or bracket {c}").into()
-            }
-            Flaw::Character(c) => {
-                format!("the user holds the invisible character U+{:04X}", u32::from(c)).into()
-            }
+            Flaw::Character(' ') => reasons::user_space(),
+            Flaw::Character(c) if is_around(c) => reasons::user_bracket(&c),
+            Flaw::Character(c) => reasons::user_invisible(&format_args!("{:04X}", u32::from(c))),
             Flaw::Domain => reasons::bad_domain(),
             Flaw::TooLong => "it is longer than 512 bytes".into(),
         }

@@ -111,9 +111,8 @@ impl Numbers {
 
     /// Adds the numbers, ranges and patterns of a text.
     pub fn add(&mut self, text: &str) -> Result<(), BadInput> {
-        let refusal = |text: &str| {
-            BadInput::new(text, "is no number", "write one such as 600, or a pattern such as _1XX")
-        };
+        let refusal =
+            |text: &str| BadInput::new(text, reasons::no_number(), reasons::write_number_or_pattern());
         let parties = notation::parties(text)?;
         if parties.is_empty() {
             return Err(refusal(text));

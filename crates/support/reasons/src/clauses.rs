@@ -303,6 +303,143 @@ clauses! {
         together() = "its dates, days and times may belong together or each apply";
         write_order() = "write dates before days before times if they belong together, and ; between them if each applies";
 
+        // People
+        person_exists(address) = "a person has the address {address} already";
+        change_or_erase() = "change that person, or erase the person first";
+        no_person(address) = "the directory has no person with the address {address}";
+        check_or_add() = "check the address, or add the person";
+        bad_person_address(flaw) = "the address {flaw}";
+        name_has_field() = "the name of the person has a field of its own";
+        write_mail() = "write it as anna@example.com";
+        foreign_domain(domain) = "{domain} is no domain of this log-in";
+        use_domain(domains) = "use {domains}";
+        being_erased(address) = "the former holder of {address} is being erased";
+        write_alias() = "write one such as 101, +43 1 2345 or anna";
+        many_aliases(address, limit) = "{address} has more than {limit} aliases";
+        remove_aliases() = "remove some";
+        main_address_taken(address) = "{address} is the main address of a person";
+        merge_or_erase() = "merge the two, or erase that person first";
+        alias_taken(address, owner) = "{address} is an address or the login of {owner}";
+        remove_from_person() = "remove it from that person first";
+        no_phone_account(address) = "{address} has no account for phones";
+        password_of_login() = "the stored password is valid only with the present login";
+        set_sip_password() = "set the SIP password too";
+        people_limit(tenant, people, limit) = "{tenant} would have {people} people, and its limit is {limit}";
+        erase_leavers() = "erase the people who have left, or ask the operator to raise the limit";
+        write_among(people) = "write one of {people}";
+        no_such_name(name) = "no person has the name {name}";
+        did_you_mean(people) = "did you mean {people}?";
+
+        // Changes of extensions, merges and pairs
+        bad_extension(flaw) = "the new extension {flaw}";
+        name_needs_swap() = "the name of a colleague needs a swap";
+        no_pair() = "no pair is chosen";
+        choose_pair() = "choose a person and a number";
+        write_other_number() = "write one other number, such as 205";
+        no_swap_partner(address) = "no person has {address} as the main address";
+        without_swap() = "change the extension without a swap";
+        extension_supplied(address) = "billing or the accounts file decides by its person id who has {address}";
+        change_extension_there() = "change the extension there";
+        check_person_address() = "check the address";
+        is_alias(address) = "{address} is an alias or a login";
+        name_main_address() = "name the main address of the person, or change the aliases";
+        being_changed(address) = "{address} is being erased or renumbered";
+        alias_of_other(address) = "{address} is an alias or the login of another person";
+        extension_of(address, name) = "{address} is the extension of {name}";
+        extension_of_other(address) = "{address} is the extension of another person";
+        swap_or_merge() = "swap the two, merge them if they are one person, or give that person another extension";
+        named_twice(address) = "{address} is named twice";
+        name_other_entry() = "name the other entry of this person";
+        merge_domains(other, address) = "{other} is in another domain than {address}, where other rules apply";
+        erase_and_alias() = "erase one entry, and add its address as an alias";
+        merge_supplied(address) = "the account {address} would add the second entry again";
+        remove_account_first() = "remove it in billing or the accounts file first, or keep that address";
+        merge_two_users() = "the user directory has a user for each of the two entries";
+        delete_one_user() = "if they are really one person, delete one of these users there first";
+        bad_pair(person, entry) = "{person} and {entry} are not a person without a number and an active number";
+        merge_on_page() = "erase a leaver first; the page of a person, and `vedette ctl people merge`, merge any two entries";
+        in_two_pairs(address) = "{address} is in two pairs";
+        keep_one_pair() = "keep one of them";
+        pair_changed(address) = "{address} is another person than in the list of pairs";
+        read_pairs_again() = "read that list again; nothing was changed";
+
+        // Tokens and invitations
+        end_passed() = "the end is in the past";
+        write_later_end() = "write a later one, or none";
+        person_blocked(address) = "{address} is blocked";
+        end_block() = "an administrator must end the block first";
+        add_person() = "add the person first";
+        write_token_name(limit) = "write 1 to {limit} characters without @";
+        token_exists(name) = "there is a token {name} already";
+        rename_or_revoke() = "choose another name, or revoke that token";
+
+        // Lists, and rules about watchers
+        write_future_account(address) = "write {address} if it is a list or a future account";
+        list_too_long(limit) = "the list has more than {limit} entries, which is the limit";
+        several_lists() = "use several lists";
+        list_entries(address, entries) = "the list {address} has {entries} entries";
+        rule_reversed() = "the rule ends before it begins";
+        swap_times() = "swap `from` and `until`";
+        remove_exception() = "remove it, or the rule";
+        correct_exception() = "correct its domain, remove it, or name its domain or * as the watchers";
+        rule_ended(until) = "the rule has ended already, at {until}";
+        rule_empty() = "the exceptions leave no watcher in the rule";
+        rule_shows_more(watcher, rule) = "{watcher} still sees more by the rule {rule}";
+        rule_handles(watcher, handling, rule) = "{watcher} still gets `{handling}` by the rule {rule}";
+        remove_or_except() = "remove that rule, or give it an exception";
+        rule_outweighs(rule) = "the rule outweighs {rule}: make that domain an exception if its rule is to apply";
+
+        // Files of people
+        and_more(first, more) = "{first} and {more} more";
+        file_encoding() = "the file is not in UTF-8 and is read as Windows-1252: if names look wrong, choose its encoding";
+        file_no_rows() = "the file has no row with an address";
+        write_rows() = "write a row for each person below the header row";
+        file_no_header() = "no row names a column with the address or the extension";
+        choose_column() = "choose which column has it, or begin with a row such as extension,name,department,email";
+        columns_alike(one, other, meaning) = "{one} and {other} are both chosen as {meaning}";
+        choose_one_column() = "choose one";
+        columns_unread() = "these columns are not read";
+        columns_kept() = "these columns are read as chosen in an earlier import";
+        column_role() = "the column `role` has the roles of another system, and is not read: choose its meaning, or name it `vedette_role`, to use it";
+        column_voicemail(column) = "mail addresses are also read from `{column}`, and a person can log in by a mail address: check that each is the person's own";
+        address_from_mail() = "the file has no column of extensions, so the address of a new person is the mail address, if that is in the SIP domain";
+        address_from_phone(column) = "the file has no column of extensions, so the address of a new person is the number in `{column}`, or else the mail address, if that is in the SIP domain";
+        lines_odd_cells() = "further cells cannot be read and are left out, on these lines";
+        lines_header() = "these lines repeat the header row";
+        lines_devices() = "these lines are further devices of an extension, and are passed over";
+        lines_totals() = "these lines are totals or headings, and are passed over";
+        lines_shared_phone() = "these lines share a business phone, so it is not used as their address";
+        lines_no_number() = "the extension on these lines is no number";
+        lines_roles() = "the roles on these lines are passed over; a column `vedette_role` can have user, reception and administrator";
+        nothing_changed() = "nothing was changed";
+        lines_unmatched() = "these lines have no readable number, mail address or id, so their people may count as missing";
+
+        // The features of a PBX
+        setting(field) = "`{field}`";
+        write_number_or_pattern() = "write one such as 600, or a pattern such as _1XX";
+        pbx_dnd_works() = "the PBX grants the rights, and its lamps show do not disturb";
+        pbx_no_dnd_device(device) = "no hint has the device {device}; only FreePBX shares its do not disturb";
+        pbx_no_queues() = "the PBX has no queues; load its module app_queue";
+        pbx_queues_work() = "the PBX lists its queues; without `agent` in `read`, which cannot be tested, changes show a minute late";
+        pbx_grants() = "the PBX grants the right";
+        pbx_rights_unread() = "not tested: the list of the user's rights could not be read";
+        pbx_wrong_channel(channel, phone) = "the caller's phone {channel} is in no hint of the PBX, whose phones have names such as {phone}; correct `channel`";
+        pbx_slot_forbidden(slot) = "calls work, but a call that is parked at {slot} cannot be taken; add the parking slots to the allowed numbers";
+        pbx_needs_right(right) = "the PBX does not allow it; add `{right}` to `write` in manager.conf, and run `manager reload`; the link needs up to 30 s to take new rights";
+        pbx_needs_rights(one, other) = "the PBX does not allow it; add `{one}` and `{other}` to `write` in manager.conf, and run `manager reload`; the link needs up to 30 s to take new rights";
+        pbx_has_context(context) = "the PBX grants the right, and has the context {context}";
+        pbx_lacks_context(context) = "the dialplan of the PBX lacks the context {context}; correct the setting";
+        pbx_has_prefix(prefix, context) = "the PBX grants the right, and has the prefix {prefix} in {context}";
+        pbx_lacks_prefix(prefix, context) = "the dialplan of the PBX lacks the prefix {prefix} in {context}; correct the setting";
+        pbx_dialplan_unknown() = "the PBX grants the right; without its module func_dialplan the dialplan cannot be tested";
+
+        // Flaws of a typed address
+        write_instead(address) = "write {address}";
+        bad_escape() = "two hexadecimal digits must follow each %, and a % itself is written %25";
+        user_space() = "the user begins or ends with a space";
+        user_bracket(character) = "the user holds the quotation mark or bracket {character}";
+        user_invisible(code) = "the user holds the invisible character U+{code}";
+
         // What a door treats in its own way
         no_manager(addresses) = "no manager answers ({addresses})";
         retry_soon() = "retry in a few seconds";
@@ -381,5 +518,15 @@ clauses! {
         stray_sign(sign) = "has {sign} where a date, a day or a time must be";
         only_month() = "has a month without a day";
         large_number() = "has a number that is too large";
+        no_mail_address() = "is not one mail address";
+        no_alias() = "is no number and no address";
+        no_new_extension(address) = "is not a new extension for {address}";
+        no_token_name() = "cannot be the name of a token";
+        no_account_name() = "is not the name of an account";
+        except_all() = "in `except` leaves no watcher";
+        except_stranger() = "in `except` is none of the rule's watchers";
+        no_number() = "is no number";
+        no_dialplan_name() = "is no name in a dialplan; use letters, digits and *#+-_.";
+        no_name_template(placeholder, example) = "is not one name with {placeholder}; write it like {example}";
     }
 }

@@ -36,5 +36,5 @@ pub use holder::{HolderField, checked_holder};
 pub use meaning::{COLUMN_MEANINGS, ColumnChoices, ColumnMeaning, MAX_CHOICES};
 pub use people::{BadSheet, PeopleSheet, SheetColumn, SheetOptions, TextColumn, people};
 pub use sheet::{Sheet, accounts};
-pub use table::warning;
+pub use table::{warning, warning_about};
 pub use telephone::{business_phone, marked_extension, typed_extension};

@@ -9,6 +9,7 @@ mod rows;
 use std::collections::BTreeMap;
 
 use proto::v1::{ImportRow, PersonFields, RowStanding};
+use reasons::Reason;
 use settings::Problem;
 
 use self::header::PeopleHeader;
@@ -47,7 +48,7 @@ pub struct PeopleSheet {
     /// The system whose ids the rows have.
     pub supplier: String,
     /// What was passed over, and possible mistakes.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Reason>,
 }
 
 /// The name of a column whose cells are taken as they are, and the function that sets its field.
@@ -57,8 +58,8 @@ pub type TextColumn = (&'static str, fn(&mut PersonFields, String));
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 #[error("{reason}: {remedy}")]
 pub struct BadSheet {
-    pub reason: String,
-    pub remedy: String,
+    pub reason: Reason,
+    pub remedy: Reason,
     /// The columns, if another choice of their meanings can help.
     pub columns: Vec<SheetColumn>,
 }
@@ -73,8 +74,8 @@ pub fn people(bytes: &[u8], options: &SheetOptions) -> Result<PeopleSheet, BadSh
     let first: Vec<_> = later.by_ref().take(EXAMPLE_ROWS).collect();
     first.iter().flatten().for_each(|row| header.take_examples(row));
     let columns: Vec<_> = header.columns.values().cloned().collect();
-    if let Err(problem) = check_choices(&header, &options.chosen) {
-        return Err(BadSheet { columns, ..problem.into() });
+    if let Err(bad) = check_choices(&header, &options.chosen) {
+        return Err(BadSheet { columns, ..bad });
     }
 
     let mut reader = RowReader { header: &header, options, remarks: Remarks::default() };
@@ -96,8 +97,7 @@ pub fn people(bytes: &[u8], options: &SheetOptions) -> Result<PeopleSheet, BadSh
         }
     }
     if rows.is_empty() {
-        let remedy = "write a row for each person below the header row";
-        return Err(Problem::with_remedy("the file has no row with an address", remedy).into());
+        return Err(BadSheet::new(reasons::file_no_rows(), reasons::write_rows()));
     }
     if header.first(ColumnMeaning::Phone).is_some() {
         reader.remarks.shared_phones = replace_shared_phones(&mut rows);
@@ -105,14 +105,11 @@ pub fn people(bytes: &[u8], options: &SheetOptions) -> Result<PeopleSheet, BadSh
 
     let mut warnings = Vec::new();
     if content.warning().is_some() {
-        warnings.push(
-            "the file is not in UTF-8 and is read as Windows-1252: if names look wrong, choose its encoding"
-                .to_owned(),
-        );
+        warnings.push(reasons::file_encoding());
     }
     warnings.extend(header.warnings(options));
     warnings.extend(reader.remarks.warnings());
-    warnings.extend(unread.iter().map(|unread| unread.warning("people")));
+    warnings.extend(unread.iter().map(|unread| Reason::from(unread.warning("people"))));
     Ok(PeopleSheet { rows, columns, supplier: supplier(&header), warnings })
 }
 
@@ -121,13 +118,13 @@ fn bad_content(problem: Problem) -> BadSheet {
     let (kind, _) = problem.kind_and_fault();
     let mut bad = BadSheet::from(problem);
     if kind == settings::ProblemKind::Encoding {
-        "choose its encoding, or save the file as UTF-8".clone_into(&mut bad.remedy);
+        bad.remedy = "choose its encoding, or save the file as UTF-8".into();
     }
     bad
 }
 
 /// Finds the header row.
-fn table<'c>(content: &'c Content<'_>, options: &SheetOptions) -> Result<Table<'c, PeopleHeader>, Problem> {
+fn table<'c>(content: &'c Content<'_>, options: &SheetOptions) -> Result<Table<'c, PeopleHeader>, BadSheet> {
     let tests: [fn(&PeopleHeader) -> bool; 4] = [
         |header| header.has_address() && header.meanings.len() > 1 && !header.has_labelled_value(),
         // A title such as "Extension" is the header row only if no row has two known names.
@@ -144,27 +141,29 @@ fn table<'c>(content: &'c Content<'_>, options: &SheetOptions) -> Result<Table<'
     Err(no_names())
 }
 
-fn no_names() -> Problem {
-    Problem::with_remedy(
-        "no row names a column with the address or the extension",
-        "choose which column has it, or begin with a row such as extension,name,department,email",
-    )
+fn no_names() -> BadSheet {
+    BadSheet::new(reasons::file_no_header(), reasons::choose_column())
 }
 
-fn check_choices(header: &PeopleHeader, chosen: &ColumnChoices) -> Result<(), Problem> {
+fn check_choices(header: &PeopleHeader, chosen: &ColumnChoices) -> Result<(), BadSheet> {
     let mut taken = BTreeMap::new();
     for (key, meaning) in chosen.meanings() {
         let Some(column) = header.columns.values().find(|column| column.key == key) else {
             return Err(Problem::with_remedy(
                 format!("the file has no column {key:?}"),
                 "name a column of its header row",
-            ));
+            )
+            .into());
         };
         if let Some(other) = taken.insert(meaning.name(), &column.name)
             && !meaning.is_repeatable()
         {
-            let fault = format!("{other:?} and {:?} are both chosen as {:?}", column.name, meaning.label());
-            return Err(Problem::with_remedy(fault, "choose one"));
+            let fault = reasons::columns_alike(
+                &format_args!("{other:?}"),
+                &format_args!("{:?}", column.name),
+                &format_args!("{:?}", meaning.label()),
+            );
+            return Err(BadSheet::new(fault, reasons::choose_one_column()));
         }
     }
     if header.has_address() { Ok(()) } else { Err(no_names()) }
@@ -220,12 +219,18 @@ fn shortened(text: &str, max: usize) -> String {
     }
 }
 
+impl BadSheet {
+    fn new(reason: Reason, remedy: Reason) -> BadSheet {
+        BadSheet { reason, remedy, columns: Vec::new() }
+    }
+}
+
 impl From<Problem> for BadSheet {
     fn from(problem: Problem) -> BadSheet {
         let line = problem.line().map(|line| format!("line {line}: ")).unwrap_or_default();
         let (_, fault) = problem.kind_and_fault();
-        let remedy = problem.remedy().unwrap_or("correct the file").to_owned();
-        BadSheet { reason: format!("{line}{fault}"), remedy, columns: Vec::new() }
+        let remedy = problem.remedy().unwrap_or("correct the file");
+        BadSheet::new(format!("{line}{fault}").into(), remedy.into())
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use reasons::Reason;
 use settings::Problem;
 
 /// Rows that may precede the header row, such as a title, a date and empty rows.
@@ -128,7 +129,16 @@ fn name_in(cell: &str) -> String {
 
 /// Names the first of some things; `None` if there are none.
 pub fn warning((text, named): (&str, Vec<String>)) -> Option<String> {
+    warning_about((text.into(), named)).map(|warning| warning.to_string())
+}
+
+/// The same with clauses, for the warnings of an import, which a page translates.
+pub fn warning_about((what, named): (Reason, Vec<String>)) -> Option<Reason> {
     let (first, rest) = named.split_at(named.len().min(MAX_NAMED));
-    let more = if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
-    (!first.is_empty()).then(|| format!("{text}: {}{more}", first.join(", ")))
+    if first.is_empty() {
+        return None;
+    }
+    let first = first.join(", ");
+    let listed = if rest.is_empty() { Reason::from(first) } else { reasons::and_more(&first, &rest.len()) };
+    Some(what.because(listed))
 }

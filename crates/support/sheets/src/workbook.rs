@@ -315,7 +315,7 @@ mod tests {
         let anna = sheet.rows[0].fields.as_ref().unwrap();
         assert_eq!((&*anna.address, anna.name()), ("sip:0101@lab.test", "Anna Berg"));
         assert!(
-            sheet.warnings[0].contains("line 4 is left out: `extension` is a date"),
+            sheet.warnings[0].to_string().contains("line 4 is left out: `extension` is a date"),
             "{:?}",
             sheet.warnings
         );

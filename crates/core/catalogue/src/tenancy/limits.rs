@@ -162,10 +162,8 @@ fn no_room(tenant: &Tenant, count: usize) -> BadChange {
     if tenant.standing() == TenantStanding::Removing {
         return super::standing::being_removed(name);
     }
-    BadChangeKind::PeopleLimit.because(
-        format!("{name} would have {count} people, and its limit is {max_people}"),
-        "erase the people who have left, or ask the operator to raise the limit",
-    )
+    BadChangeKind::PeopleLimit
+        .because(reasons::people_limit(&name, &count, &max_people), reasons::erase_leavers())
 }
 
 #[cfg(test)]

@@ -42,15 +42,11 @@ impl PersonEdit<'_> {
     /// The editor itself refuses an alias of another person, and a person who is being erased.
     fn check_existence(&self, catalogue: &Catalogue, address: &PresentityKey) -> Result<(), BadChange> {
         match catalogue.person(address.as_str()) {
-            None if !self.is_new => Err(Missing.because(
-                format!("the directory has no person with the address {address}"),
-                "check the address, or add the person",
-            )),
+            None if !self.is_new => {
+                Err(Missing.because(reasons::no_person(&address), reasons::check_or_add()))
+            }
             Some(person) if self.is_new && person.address == address.as_str() && person.erasure == 0 => {
-                Err(Conflict.because(
-                    format!("a person has the address {address} already"),
-                    "change that person, or erase the person first",
-                ))
+                Err(Conflict.because(reasons::person_exists(&address), reasons::change_or_erase()))
             }
             _ => Ok(()),
         }

@@ -13,7 +13,7 @@ use http_api::json::Imported;
 use http_api::query::{ImportOrigin, ImportQuery};
 use proto::{op, v1};
 use provisioning::RowAction;
-use reasons::frozen;
+use reasons::{Reason, frozen};
 use rpc::ReceivedStream;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -34,6 +34,8 @@ const STEP_TIME: Duration = Duration::from_secs(60);
 pub struct Import {
     /// The first piece of the manager's answer, which has the rows and the warnings.
     pub plan: v1::ImportPiece,
+    /// About the reading of a file. They come before the warnings of the plan.
+    pub file_warnings: Vec<Reason>,
     /// The number of people to store.
     changes: usize,
     /// Closed at the end.
@@ -93,7 +95,7 @@ impl ImportApi {
             .iter()
             .filter(|row| RowAction::named(&row.action).is_some_and(RowAction::stores))
             .count();
-        Ok(Import { plan, changes, progress })
+        Ok(Import { plan, file_warnings: Vec::new(), changes, progress })
     }
 }
 
@@ -123,8 +125,10 @@ impl Import {
     }
 
     /// Returns the warnings, except those that only repeat the question of a row.
-    pub fn warnings_without_questions(&self) -> impl Iterator<Item = &String> {
-        self.plan.warnings.iter().filter(|warning| !self.plan.repeated_questions.contains(warning))
+    pub fn warnings_without_questions(&self) -> impl Iterator<Item = Reason> {
+        let of_plan =
+            self.plan.warnings.iter().filter(|warning| !self.plan.repeated_questions.contains(warning));
+        self.file_warnings.iter().cloned().chain(of_plan.map(|warning| Reason::from(warning.as_str())))
     }
 
     /// Waits for progress, and returns the number of people stored so far; `None` at the end.

@@ -199,10 +199,7 @@ impl PeopleApi {
             Ok(to) => to,
             Err(_) if extension.swap => self.find_name(caller, &extension.to).await?.to_string(),
             Err(bad) => {
-                return Err(ApiError::bad_request(
-                    format!("the new extension {bad}"),
-                    "the name of a colleague needs a swap",
-                ));
+                return Err(ApiError::bad_request(reasons::bad_extension(&bad), reasons::name_needs_swap()));
             }
         };
         let request = v1::RenumberRequest { rights: None, address: address.uri(), to, swaps: extension.swap };
@@ -250,7 +247,7 @@ impl PeopleApi {
     /// Merges all pairs, or none.
     pub async fn merge_pairs(&self, caller: &Caller, pairs: &[http_api::json::PersonPair]) -> ApiResult<()> {
         if pairs.is_empty() {
-            return Err(ApiError::bad_request("no pair is chosen", "choose a person and a number"));
+            return Err(ApiError::bad_request(reasons::no_pair(), reasons::choose_pair()));
         }
         let mut request = v1::MergeRequest::default();
         for pair in pairs {

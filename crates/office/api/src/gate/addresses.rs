@@ -70,12 +70,8 @@ impl AddressReader {
 
     /// The same for a new person. Refuses a text that no phone has as its user, such as a name with a space.
     pub fn new_address(&self, caller: &Caller, text: &str) -> ApiResult<PresentityKey> {
-        let refusal = |bad| {
-            ApiError::bad_request(
-                format!("the address {bad}"),
-                "the name of the person has a field of its own",
-            )
-        };
+        let refusal =
+            |bad: String| ApiError::bad_request(reasons::bad_person_address(&bad), reasons::name_has_field());
         self.person_address(caller, &sheets::typed_extension(text).map_err(refusal)?)
     }
 

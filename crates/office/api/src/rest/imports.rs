@@ -99,7 +99,12 @@ fn planned(import: &mut Import, columns: Vec<SheetColumn>, preview: bool, refusa
         chosen: column.is_chosen,
     });
     Imported {
-        warnings: take(&mut import.plan.warnings),
+        warnings: import
+            .file_warnings
+            .iter()
+            .map(ToString::to_string)
+            .chain(take(&mut import.plan.warnings))
+            .collect(),
         repeated_questions: take(&mut import.plan.repeated_questions),
         rows: take(&mut import.plan.rows).into_iter().map(Into::into).collect(),
         columns: columns.collect(),

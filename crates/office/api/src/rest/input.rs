@@ -17,7 +17,6 @@ use http_api::query::TableFormat;
 use notation::DayEdge;
 use placement::PresentityKey;
 use proto::v1::Role;
-use reasons::Reason;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -165,7 +164,7 @@ pub fn utf_8<T>(body: Sent<T>) -> ApiResult<Bytes> {
 /// Reads the moment in a field or parameter. Returns milliseconds since 1970; an earlier time is 0.
 pub fn time(name: &str, text: &str, edge: DayEdge) -> ApiResult<u64> {
     let refusal = |bad: notation::BadInput| {
-        ApiError::bad_request(Reason::from(format!("`{name}`")).because(bad.fault()), bad.remedy)
+        ApiError::bad_request(reasons::setting(&name).because(bad.fault()), bad.remedy)
     };
     Ok(notation::moment(text, edge).map_err(refusal)?.as_millisecond().try_into().unwrap_or(0))
 }

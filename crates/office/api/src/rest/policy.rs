@@ -11,12 +11,14 @@ use http_api::query::{ExplainQuery, ListQuery, SetListQuery};
 use notation::{BadInput, Doubt, Party, quoted};
 use placement::PresentityKey;
 use presence::format::resource_lists::{self, MAX_ENTRIES, ResourceEntry};
+use reasons::Reason;
 
 use super::input::{JsonReply, Parameters, PresentityPath, Sent, Shared, accounts, body, parameters};
 use crate::clients::caller::Caller;
 use crate::error::{ApiError, ApiResult};
 use crate::features::conditions::{Conditional, Tagged, TaggedReply, revision};
 use crate::gate::checks::with_plus;
+use crate::service::ApiService;
 use crate::tenant_health;
 
 /// The stored list that has the parking slots of a domain.
@@ -114,10 +116,17 @@ pub async fn set_list(
         .await?;
     let list = written(&address, &stored.document)?;
     // Older clients refuse a field that they do not know.
-    let warns = warning && has_accounts;
-    let checked = list.entries.iter().filter(|_| warns).filter_map(|uri| PresentityKey::read(uri).ok());
-    let warning = accounts::entries_warning(&service, address.domain(), checked.collect()).await;
+    let warning = if warning { list_warning(&service, &address, &list).await } else { Reason::default() };
     Ok(Tagged(json::List { warning: warning.to_string(), ..list }, revision(&stored)))
+}
+
+/// Returns the warning about the entries of a stored list that are no accounts; empty if there is none.
+pub async fn list_warning(service: &ApiService, address: &PresentityKey, list: &json::List) -> Reason {
+    if address.user() == PARKING {
+        return Reason::default();
+    }
+    let entries: Vec<_> = list.entries.iter().filter_map(|uri| PresentityKey::read(uri).ok()).collect();
+    accounts::entries_warning(service, address.domain(), entries).await
 }
 
 pub async fn remove_list(
@@ -138,8 +147,8 @@ pub fn read_entries(texts: &[String], domain: &str) -> ApiResult<(Vec<ResourceEn
             let users = listed.users(domain)?;
             // The head of a column, or the name of a person, would be an entry that never has a state.
             let unknown_name = || {
-                let remedy = format!("write {} if it is a list or a future account", users[0].uri());
-                let refusal = BadInput::new(listed.text, "is not the name of an account", remedy);
+                let remedy = reasons::write_future_account(&users[0].uri());
+                let refusal = BadInput::new(listed.text, reasons::no_account_name(), remedy);
                 Doubt { user: users[0].clone(), refusal, is_likely: false }
             };
             doubts.extend(
@@ -150,8 +159,8 @@ pub fn read_entries(texts: &[String], domain: &str) -> ApiResult<(Vec<ResourceEn
             );
             // Ranges make many entries of a short text. The managers name the exact count of a list that is less long.
             if entries.len() > 2 * MAX_ENTRIES {
-                let error = format!("the list has more than {MAX_ENTRIES} entries, which is the limit");
-                return Err(ApiError::bad_request(error, "use several lists"));
+                let error = reasons::list_too_long(&MAX_ENTRIES);
+                return Err(ApiError::bad_request(error, reasons::several_lists()));
             }
         }
     }

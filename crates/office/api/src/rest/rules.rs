@@ -17,6 +17,7 @@ use presence::policy::{
 };
 use presence::time::Timestamp;
 use proto::Precondition;
+use reasons::Reason;
 use xcap::Stored;
 
 use super::input::{Segments, Sent, Shared, accounts, body, time};
@@ -45,10 +46,22 @@ pub async fn rules(service: Shared, caller: Caller, Segments(subject): Segments)
 pub async fn set_rule(
     service: Shared,
     caller: Caller,
+    condition: Conditional,
+    path: Segments<(String, String)>,
+    sent: Sent<json::Rule>,
+) -> TaggedReply<json::Rules> {
+    let (Tagged(rules, revision), warning) = store_rule(service, caller, condition, path, sent).await?;
+    Ok(Tagged(json::Rules { warning: warning.to_string(), ..rules }, revision))
+}
+
+/// Stores a rule. Returns all rules, and the warning as clauses, which a page can translate.
+pub async fn store_rule(
+    service: Shared,
+    caller: Caller,
     Conditional(condition): Conditional,
     Segments((subject, id)): Segments<(String, String)>,
     sent: Sent<json::Rule>,
-) -> TaggedReply<json::Rules> {
+) -> ApiResult<(Tagged<json::Rules>, Reason)> {
     let subject = service.addresses.user_or_domain(&subject)?;
     let hint =
         r#"send {"watchers": ["bob@vedette.test"], "handling": "allow", "shows": ["availability", "note"]}"#;
@@ -70,7 +83,7 @@ pub async fn set_rule(
     };
     let Tagged(rules, revision) = change(&service, &caller, &subject, &condition, set).await?;
     let warning = review::warning(&service, &subject, &rule, &rules).await;
-    Ok(Tagged(json::Rules { warning, ..listed(&subject, &rules) }, revision))
+    Ok((Tagged(listed(&subject, &rules), revision), warning))
 }
 
 pub async fn remove_rule(
@@ -193,7 +206,7 @@ fn rule(sent: json::Rule, domain: &str, aliases: &Aliases, doubts: &mut Vec<Doub
         let from = moment("from", &sent.from, DayEdge::Begin)?.unwrap_or(Timestamp(0));
         let until = moment("until", &sent.until, DayEdge::End)?.unwrap_or(END_OF_TIME);
         if from >= until {
-            return Err(ApiError::bad_request("the rule ends before it begins", "swap `from` and `until`"));
+            return Err(ApiError::bad_request(reasons::rule_reversed(), reasons::swap_times()));
         }
         conditions.push(Condition::Validity(vec![Period { from, until }]));
     }
@@ -258,7 +271,7 @@ fn apply_exceptions(
             Watchers::Many { domain, .. } => drop(groups.insert(domain.clone())),
         }
     }
-    let nobody = |text: &str| BadInput::new(text, "in `except` leaves no watcher", "remove it, or the rule");
+    let nobody = |text: &str| BadInput::new(text, reasons::except_all(), reasons::remove_exception());
     let (mut all, mut from_named) = (Vec::new(), Vec::new());
     let (mut groups_left, mut domains_left) = (groups.clone(), domains.clone());
     for one in except {
@@ -284,8 +297,8 @@ fn apply_exceptions(
         };
         let domain = text.rsplit('@').next().map(str::to_owned);
         if !(is_named || groups.contains(&None) || groups.contains(&domain)) {
-            let remedy = "correct its domain, remove it, or name its domain or * as the watchers";
-            return Err(BadInput::new(&text, "in `except` is none of the rule's watchers", remedy));
+            let remedy = reasons::correct_exception();
+            return Err(BadInput::new(&text, reasons::except_stranger(), remedy));
         }
         from_named.extend(is_named.then(|| one.clone()));
         all.push(one);

@@ -233,7 +233,7 @@ impl From<v1::PbxList> for Pbxs {
 impl From<v1::PbxCheck> for PbxCheck {
     fn from(v1::PbxCheck { domain, kind, findings, lines, parking_slots }: v1::PbxCheck) -> PbxCheck {
         let finding =
-            |v1::PbxFinding { part, verdict, text }| PbxFinding { part, verdict: verdict.into(), text };
+            |v1::PbxFinding { part, verdict, text, .. }| PbxFinding { part, verdict: verdict.into(), text };
         PbxCheck {
             domain,
             kind: Some(kind).filter(|kind| !kind.is_empty()),

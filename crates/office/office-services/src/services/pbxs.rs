@@ -421,7 +421,7 @@ fn shown(settings: &PbxSettings) -> Pbx {
 
 fn bad_request(bad: &BadPbx, author: PbxAuthor) -> Status {
     let hint = match (bad, author) {
-        (BadPbx::Invalid(_), _) => return Status::invalid_argument(bad.to_string()),
+        (BadPbx::Invalid(_), _) => return rpc::invalid(bad.reason()),
         (BadPbx::ForOperators(_), PbxAuthor::Tenant) => {
             return refused(Code::PermissionDenied, bad.reason(), "leave it out, or ask the operator");
         }

@@ -32,7 +32,7 @@ use super::{Scope, Visit};
 use crate::frame::Frame;
 use crate::language::{Language, t};
 use crate::session::escape;
-use crate::visitor::{Answer, Fields, capitalised, lasts};
+use crate::visitor::{Answer, Fields, lasts, sentence};
 
 /// The largest file that a preview carries, in bytes.
 const MAX_KEPT_BYTES: usize = 2 << 20;
@@ -213,7 +213,7 @@ async fn finish(mut import: Import) -> ApiResult<Form> {
     let mut form = Form::noting(t("admin-import-done").with("summary", summary(&import.counts(false))));
     // An answer has consequences that the preview, which was made before the answer, has not shown.
     let warnings = import.warnings_without_questions();
-    form.warning = warnings.map(|warning| capitalised(warning)).collect::<Vec<_>>().join(" ");
+    form.warning = warnings.map(|warning| sentence(&warning)).collect::<Vec<_>>().join(" ");
     Ok(form)
 }
 

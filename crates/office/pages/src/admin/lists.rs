@@ -16,7 +16,7 @@ use proto::v1;
 use super::form::{Done, Form, Outcome, answer};
 use super::{Editor, Scope, Visit, taken};
 use crate::frame::Frame;
-use crate::language::t;
+use crate::language::{t, translated};
 use crate::view::short;
 use crate::visitor::{Answer, Fields, explained};
 
@@ -127,15 +127,15 @@ impl Editor for ListsEditor {
             return Err(ApiError::bad_request(t("admin-lists-no-entries"), t("admin-lists-write-entries")));
         }
         let sent = Ok(serde_json::json!(json::List { entries, ..json::List::default() }).to_string().into());
-        let query = Query::try_from_uri(&Uri::from_static("/?warning=true"));
+        let query = Query::try_from_uri(&Uri::from_static("/"));
         let condition = if is_new { Conditional::if_new() } else { unchanged };
-        let warning =
+        let stored =
             policy::set_list(visit.api(), caller, condition, PresentityPath(list.clone()), query, sent)
                 .await?
-                .0
-                .warning;
+                .0;
         visit.service().streams.lists.forget(&list);
-        Ok(Outcome::saved(&warning, PATH, &[domain, ("list", list.as_str())]))
+        let warning = policy::list_warning(visit.service(), &list, &stored).await;
+        Ok(Outcome::saved(&translated(&warning), PATH, &[domain, ("list", list.as_str())]))
     }
 }
 

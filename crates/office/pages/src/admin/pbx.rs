@@ -4,12 +4,13 @@ mod features;
 
 use std::time::Duration;
 
-use api::error::ApiResult;
+use api::error::{ApiError, ApiResult};
 use api::features::conditions::Conditional;
 use api::rest::policy::PARKING;
 use askama::Template;
 use http_api::json::{self, DefinedIn, PbxLinkStatus, PbxVerdict};
 use proto::v1;
+use reasons::ClauseCode;
 use serde_json::Value;
 use tokio::time::timeout;
 
@@ -19,7 +20,7 @@ use super::settings::Kind::{self, Choice, Flag, LampStatuses, List, Secret, Text
 use super::settings::{Section, Setting, changed, setting};
 use super::{Editor, Scope, Visit};
 use crate::frame::Frame;
-use crate::language::{Phrase, t, without_error_number};
+use crate::language::{Phrase, in_words_of_pages, t, without_error_number};
 use crate::visitor::{Answer, Fields};
 
 const PATH: &str = "/admin/pbx";
@@ -208,7 +209,7 @@ impl Editor for PbxEditor {
             return Ok(Outcome::done(Done::Removed, PATH, &[("domain", &domain)]));
         }
         if fields.get("do") == "check" {
-            return Ok(Outcome::checked("", service.pbxs.check(caller, &domain, None).await?.into()));
+            return Ok(Outcome::checked("", worded(service.pbxs.check(caller, &domain, None).await?)));
         }
         let stored = stored(visit).await?;
         let editable = Editable::of(visit, stored.as_ref());
@@ -225,10 +226,14 @@ impl Editor for PbxEditor {
         if let Some(link) = editable.link {
             set_features(&mut settings, link, fields)?;
         }
-        service.pbxs.set(caller, &domain, Value::Object(settings).to_string(), &unchanged).await?;
+        service
+            .pbxs
+            .set(caller, &domain, Value::Object(settings).to_string(), &unchanged)
+            .await
+            .map_err(without_setting)?;
         // The entry is stored, so a check that is refused or late must not look like a refused form.
         Ok(match timeout(CHECK_AFTER_SAVING, service.pbxs.check(caller, &domain, None)).await {
-            Ok(Ok(check)) => Outcome::checked(&t("admin-saved").to_string(), check.into()),
+            Ok(Ok(check)) => Outcome::checked(&t("admin-saved").to_string(), worded(check)),
             _ => Outcome::done(Done::Saved, PATH, &[("domain", &domain)]),
         })
     }
@@ -279,6 +284,23 @@ impl ShownFinding {
             },
         }
     }
+}
+
+/// Words the findings by the texts of the pages, also in English, because the words of the API name settings that no field shows.
+fn worded(mut check: v1::PbxCheck) -> json::PbxCheck {
+    for finding in &mut check.findings {
+        let clauses = std::mem::take(&mut finding.text_clauses);
+        finding.text = in_words_of_pages(&proto::reason_of(&finding.text, clauses));
+    }
+    check.into()
+}
+
+/// Drops a name such as `ami.calls.allowed` from a refusal, also in English. The refusal still quotes the typed value.
+fn without_setting(error: ApiError) -> ApiError {
+    if !error.reason().has(ClauseCode::setting) {
+        return error;
+    }
+    ApiError::bad_request(in_words_of_pages(error.reason()), reasons::send_again())
 }
 
 fn sections(visit: &Visit) -> impl Iterator<Item = &'static (&'static str, &'static [Setting])> {

@@ -15,7 +15,7 @@ use super::people::ManagedPerson;
 use super::{Editor, Visit, missing, texts};
 use crate::frame::Frame;
 use crate::language::{Phrase, t};
-use crate::view::Moment;
+use crate::view::{Moment, role_label};
 use crate::visitor::{Answer, Fields};
 
 const PATH: &str = "/admin/person";
@@ -76,6 +76,33 @@ impl MergePage {
             (t("admin-merge-other"), &self.other),
             (t("admin-merge-after"), &self.merged.person),
         ]
+    }
+
+    /// Returns the `effects` of the API in the language of the page. The API sends them only as English sentences.
+    fn effects(&self) -> Vec<Phrase> {
+        let (one, other, result) = (&self.person, &self.other, &self.merged.person);
+        let moving = if one.address == self.merged.former_address { one } else { other };
+        let mut effects = vec![
+            t("admin-merge-stays").with("role", role_label(result.role.as_str())),
+            t("admin-merge-moves"),
+            t("admin-merge-colleagues"),
+            t("admin-merge-frees"),
+        ];
+        if (one.has_password && other.has_password) || (!one.issuer.is_empty() && !other.issuer.is_empty()) {
+            effects.push(t("admin-merge-two-logins"));
+        }
+        if moving.has_sip_password {
+            effects.push(t("admin-merge-phone"));
+        }
+        if result.sip_login_closed {
+            effects.push(t("admin-merge-closed"));
+        }
+        if result.blocked {
+            effects.push(t("admin-merge-blocked"));
+        }
+        let with_addresses =
+            |effect: Phrase| effect.with("kept", &result.address).with("former", &moving.address);
+        effects.into_iter().map(with_addresses).collect()
     }
 }
 

@@ -13,7 +13,7 @@ use http_api::json;
 use super::form::{Done, Form, Outcome, answer};
 use super::{Editor, Scope, Visit, login, texts};
 use crate::frame::Frame;
-use crate::language::{Phrase, t};
+use crate::language::{Phrase, t, translated};
 use crate::view::short;
 use crate::visitor::{Answer, Fields};
 
@@ -111,9 +111,8 @@ impl Editor for RulesEditor {
             ..json::Rule::default()
         };
         let sent = Ok(serde_json::json!(rule).to_string().into());
-        let warning =
-            rules::set_rule(visit.api(), caller, Conditional::default(), path, sent).await?.0.warning;
-        Ok(Outcome::saved(&warning, PATH, &[("domain", &domain)]))
+        let (_, warning) = rules::store_rule(visit.api(), caller, Conditional::default(), path, sent).await?;
+        Ok(Outcome::saved(&translated(&warning), PATH, &[("domain", &domain)]))
     }
 }
 

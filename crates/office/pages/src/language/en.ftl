@@ -492,6 +492,14 @@ refusal-empty-brackets = { $value } has empty brackets; write the digits in them
 refusal-pattern-characters = { $value } has characters that no number has; write digits, X, Z, N, [1-5], . and !
 # The text of the fault in a pattern has the remedy too.
 refusal-pattern-remedy = {""}
+refusal-bad-person-address = this is not one extension or address, such as 101 or anna
+refusal-use-domain = use a domain of your company
+refusal-bad-extension = the new extension is not one number or address, such as 101 or anna
+refusal-rule-handles = the rule { $rule } still decides about { $watcher }
+refusal-columns-alike = { $one } and { $other } are chosen with the same meaning
+# A page shows no names of settings.
+refusal-setting = {""}
+refusal-pbx-wrong-channel = the caller's phone { $channel } is in no hint of the PBX, whose phones have names such as { $phone }; correct "The caller's phone"
 
 ## Administration: the tabs, and the words of several pages
 
@@ -668,6 +676,14 @@ admin-merge-title = Merge { $address }
 admin-merge-heading = Are these two entries one person?
 admin-merge-entry = Entry
 admin-merge-address = Address
+admin-merge-stays = { $kept } stays, with its phones and its history. The role is { $role }.
+admin-merge-moves = Rules, forwards, contacts and the calendar of { $former } move there. Where both entries have one of these, that of { $former } is kept.
+admin-merge-colleagues = Colleagues' rules and lists that name { $former } then name { $kept }; a colleague who allows one entry and blocks the other then allows the person. The entry keeps one id of each source.
+admin-merge-frees = { $former } becomes free, and its history is deleted. A row with only that address would add it again. The sessions of both entries end.
+admin-merge-two-logins = Both entries have a log-in; that of { $former } is kept.
+admin-merge-phone = The phone of { $former } loses its account.
+admin-merge-closed = The phone password of { $kept } does not open the pages until it is changed or allowed.
+admin-merge-blocked = One entry is blocked, so the person is blocked.
 admin-merge-final = A merge cannot be undone.
 admin-merge-button = Merge the entries
 admin-erase-title = Erase { $address }

@@ -1,14 +1,13 @@
 //! One finding for each optional feature of AMI that an entry has switched on.
 
 use control_link::AmiFeatures;
+use reasons::Reason;
 
-use super::{CheckFinding, CheckVerdict, fails, warning, works};
+use super::CheckVerdict::{Fails, Warning, Works};
+use super::{CheckFinding, CheckVerdict};
 use crate::control_settings::{AmiSettings, Calls, allowed};
 
-type Outcome = (CheckVerdict, String);
-
-const UNKNOWN_DIALPLAN: &str =
-    "the PBX grants the right; without its module func_dialplan the dialplan cannot be tested";
+type Outcome = (CheckVerdict, Reason);
 
 pub(super) fn findings(ami: &AmiSettings, found: &AmiFeatures) -> Vec<CheckFinding> {
     let mut all = Vec::new();
@@ -20,95 +19,86 @@ pub(super) fn findings(ami: &AmiSettings, found: &AmiFeatures) -> Vec<CheckFindi
     if let Some(calls) = &ami.calls {
         let originate = [("Originate", "originate")];
         let context = &calls.context;
-        let of_context = of_dialplan(found.has_context, &format!("the context {context}"));
+        let of_context = of_dialplan(
+            found.has_context,
+            reasons::pbx_has_context(&context),
+            reasons::pbx_lacks_context(&context),
+        );
         let flaw = wrong_channel(calls, found).or_else(|| forbidden_slot(calls, found));
-        let outcome = flaw.filter(|_| of_context.0 == CheckVerdict::Works);
+        let outcome = flaw.filter(|_| of_context.0 == Works);
         add("ami.calls", &originate, outcome.unwrap_or(of_context));
         if let Some(prefix) = &calls.pickup {
             add(
                 "ami.calls.pickup",
                 &originate,
-                of_dialplan(found.has_pickup, &format!("the prefix {prefix} in {context}")),
+                of_dialplan(
+                    found.has_pickup,
+                    reasons::pbx_has_prefix(&prefix, &context),
+                    reasons::pbx_lacks_prefix(&prefix, &context),
+                ),
             );
         }
     }
     if ami.shares_dnd {
         let of_device = if found.has_dnd_device {
-            works("the PBX grants the rights, and its lamps show do not disturb")
+            (Works, reasons::pbx_dnd_works())
         } else {
-            warning(format!("no hint has the device {}; only FreePBX shares its do not disturb", ami.dnd))
+            (Warning, reasons::pbx_no_dnd_device(&ami.dnd))
         };
         add("ami.shares_dnd", &[("Setvar", "call"), ("DBPut", "system")], of_device);
     }
     if let Some(queues) = &ami.queues {
         // Every user may send `QueueStatus`, so only a missing module removes that action.
         if found.allowed_actions.as_ref().is_some_and(|allowed| !allowed.contains(&"QueueStatus")) {
-            add("ami.queues", &[], warning("the PBX has no queues; load its module app_queue"));
+            add("ami.queues", &[], (Warning, reasons::pbx_no_queues()));
         } else {
-            add(
-                "ami.queues",
-                &[],
-                works(
-                    "the PBX lists its queues; without `agent` in `read`, which cannot be tested, changes show a minute late",
-                ),
-            );
+            add("ami.queues", &[], (Works, reasons::pbx_queues_work()));
             if queues.dnd_pauses {
-                add("ami.queues.dnd_pauses", &[("QueuePause", "agent")], works("the PBX grants the right"));
+                add("ami.queues.dnd_pauses", &[("QueuePause", "agent")], (Works, reasons::pbx_grants()));
             }
         }
     }
     all
 }
 
-/// Returns `None` if the user may send all these actions.
+/// Returns `None` if the user may send all these actions. No feature needs more than two rights.
 fn missing_rights(found: &AmiFeatures, needs: &[(&str, &str)]) -> Option<Outcome> {
     let Some(allowed) = &found.allowed_actions else {
-        return Some(warning("not tested: the list of the user's rights could not be read"));
+        return Some((Warning, reasons::pbx_rights_unread()));
     };
-    let mut rights = Vec::new();
-    for (action, right) in needs {
-        if !allowed.contains(action) {
-            rights.push(format!("`{right}`"));
-        }
-    }
-    if rights.is_empty() {
-        return None;
-    }
-    let rights = rights.join(" and ");
-    Some(fails(format!(
-        "the PBX does not allow it; add {rights} to `write` in manager.conf, and run `manager reload`; the link needs up to 30 s to take new rights"
-    )))
+    let mut missing = needs.iter().filter(|(action, _)| !allowed.contains(action)).map(|(_, right)| right);
+    let right = missing.next()?;
+    let text = match missing.next() {
+        Some(other) => reasons::pbx_needs_rights(right, other),
+        None => reasons::pbx_needs_right(right),
+    };
+    Some((Fails, text))
 }
 
 /// Only a warning, because an extension's phone may exist without being in a hint.
 fn wrong_channel(calls: &Calls, found: &AmiFeatures) -> Option<Outcome> {
     let phone = found.phone_of_other_form.as_ref()?;
     let channel = &calls.channel;
-    Some(warning(format!(
-        "the caller's phone {channel} is in no hint of the PBX, whose phones have names such as {phone}; correct `channel`"
-    )))
+    Some((Warning, reasons::pbx_wrong_channel(&channel, &phone)))
 }
 
 /// A parked call is taken by a call to its slot.
 fn forbidden_slot(calls: &Calls, found: &AmiFeatures) -> Option<Outcome> {
     let allowed = allowed("ami.calls.allowed", &calls.allowed).ok()?;
     let slot = found.parking_slots.iter().find(|slot| !allowed.contains(slot))?;
-    Some(warning(format!(
-        "calls work, but a call that is parked at {slot} cannot be taken; add the parking slots to the allowed numbers"
-    )))
+    Some((Warning, reasons::pbx_slot_forbidden(&slot)))
 }
 
-fn of_dialplan(exists: Option<bool>, what: &str) -> Outcome {
+fn of_dialplan(exists: Option<bool>, present: Reason, absent: Reason) -> Outcome {
     match exists {
-        Some(true) => works(format!("the PBX grants the right, and has {what}")),
-        Some(false) => warning(format!("the dialplan of the PBX lacks {what}; correct the setting")),
-        None => works(UNKNOWN_DIALPLAN),
+        Some(true) => (Works, present),
+        Some(false) => (Warning, absent),
+        None => (Works, reasons::pbx_dialplan_unknown()),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use CheckVerdict::{Fails, Warning, Works};
     use serde_json::json;
 
     use super::*;
@@ -140,11 +130,8 @@ mod tests {
         let finding = findings(&serde_json::from_value(ami).unwrap(), &found).remove(0);
 
         assert_eq!((finding.part, finding.verdict), ("ami.calls", Warning));
-        assert!(
-            finding.text.contains(" SIP/{user}") && finding.text.contains("PJSIP/101"),
-            "{}",
-            finding.text
-        );
+        let text = finding.text.to_string();
+        assert!(text.contains(" SIP/{user}") && text.contains("PJSIP/101"), "{text}");
     }
 
     #[test]
@@ -169,6 +156,6 @@ mod tests {
             ("ami.queues.dnd_pauses", Fails),
         ];
         assert_eq!(verdicts, expected);
-        assert!(all[2].text.contains("add `system` to"), "{}", all[2].text);
+        assert!(all[2].text.to_string().contains("add `system` to"), "{}", all[2].text);
     }
 }

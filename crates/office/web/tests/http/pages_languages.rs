@@ -101,6 +101,61 @@ async fn each_page_and_the_question_of_an_import_are_in_the_language_of_the_admi
 }
 
 #[tokio::test]
+async fn the_everyday_refusals_and_warnings_of_an_administrator_are_german() {
+    let (_manager, api) = Api::with_setup(Setup::without_billing()).await;
+    import(&api, "", "extension,name\n203,Cy\n204,Di\n").await;
+    let mut browser = Browser::new(&api);
+    until("the log-in", async || browser.log_in_with(TENANT).await.status() == 303).await;
+    browser.cookie += "; vedette_language=de";
+    let reversed =
+        [("who", "everybody"), ("effect", "block"), ("from", "2091-01-01"), ("until", "2090-01-01")];
+    let ended = [("who", "everybody"), ("effect", "block"), ("until", "2020-01-01")];
+    let cases: [(_, &[_], _); 8] = [
+        (
+            "/person",
+            &[("address", "203")],
+            "Eine Person hat die Adresse 203@vedette.test bereits: bearbeiten",
+        ),
+        ("/person", &[("address", "Karl Berg")], "Das ist keine einzelne Durchwahl oder Adresse"),
+        (
+            "/person",
+            &[("address", "205"), ("email", "karl at firma")],
+            "keine einzelne E-Mail-Adresse: schreiben",
+        ),
+        ("/pairs", &[("do", "save")], "Es ist kein Paar ausgewählt: wählen"),
+        (
+            "/tokens?for=screen",
+            &[("role", "screen"), ("name", "Flur"), ("ends", "2020-01-01")],
+            "Das Ende liegt in der Vergangenheit: wählen",
+        ),
+        ("/rules", &reversed, "Die Regel endet vor ihrem Beginn: tauschen"),
+        ("/rules", &ended, "Die Regel ist bereits abgelaufen"),
+        (
+            "/lists",
+            &[("address", "team"), ("entries", "999")],
+            "Das Konto sip:999@vedette.test gibt es nicht",
+        ),
+    ];
+
+    for (page, fields, words) in cases {
+        let answer = browser.send("/admin/person", &format!("/admin{page}"), fields).await;
+
+        let html = answer.text().await.unwrap();
+        assert!(html.contains(words), "{page} lacks {words}: {html}");
+    }
+
+    let merge = browser.text("/admin/person?of=203&merge=204").await;
+    let start = browser.text("/admin/import").await;
+    let preview = send(&api, &browser, &start, &[("file", "extension,name,room\n205,Ed,12\n")]).await;
+
+    assert!(
+        merge.contains("<li>204@vedette.test wird frei") && !merge.contains("Das Telefon von"),
+        "{merge}"
+    );
+    assert!(preview.contains("<li>Diese Spalten werden nicht gelesen: room.</li>"), "{preview}");
+}
+
+#[tokio::test]
 async fn the_file_of_a_provider_adds_a_language_and_no_markup() {
     let (manager, _api) = Api::with_manager().await;
     let folder = tempfile::tempdir().unwrap();

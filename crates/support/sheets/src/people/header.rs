@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use reasons::Reason;
 use settings::Problem;
 
 use super::{SheetOptions, guess, shortened};
 use crate::csv_file::SEPARATORS;
 use crate::holder::HolderColumns;
 use crate::meaning::{ColumnMeaning, column_key};
-use crate::table::{Header, Names, Row, warning};
+use crate::table::{Header, Names, Row, warning_about};
 
 /// The characters of a column's name and of its example that are shown.
 const MAX_SHOWN: usize = 60;
@@ -128,31 +129,28 @@ impl PeopleHeader {
         }
     }
 
-    pub fn warnings(&self, options: &SheetOptions) -> Vec<String> {
+    pub fn warnings(&self, options: &SheetOptions) -> Vec<Reason> {
         let is_unread = |column: &SheetColumn| column.meaning == ColumnMeaning::Ignored && !column.is_chosen;
         let unread = self.columns.iter().filter(|(_, column)| is_unread(column));
         let unread: Vec<_> = unread.map(|(at, _)| shortened(self.names.name(*at), MAX_SHOWN)).collect();
         let has_unread_role = unread.iter().any(|name| name == "role");
-        let mut warnings = Vec::from_iter(warning(("these columns are not read", unread)));
+        let mut warnings = Vec::from_iter(warning_about((reasons::columns_unread(), unread)));
         if self.first(ColumnMeaning::Extension).is_none() {
-            let phone =
-                self.number_column().map(|at| format!("the number in `{}`, or else ", self.names.name(at)));
-            let phone = phone.unwrap_or_default();
-            warnings.push(format!("the file has no column of extensions, so the address of a new person is {phone}the mail address, if that is in the SIP domain"));
+            warnings.push(match self.number_column() {
+                Some(at) => reasons::address_from_phone(&self.names.name(at)),
+                None => reasons::address_from_mail(),
+            });
         }
         if has_unread_role && self.first(ColumnMeaning::Role).is_none() {
-            warnings.push("the column `role` has the roles of another system, and is not read: choose its meaning, or name it `vedette_role`, to use it".to_owned());
+            warnings.push(reasons::column_role());
         }
         if let Some(at) = self.first(ColumnMeaning::VoicemailEmail) {
-            warnings.push(format!(
-                "mail addresses are also read from `{}`, and a person can log in by a mail address: check that each is the person's own",
-                self.names.name(at)
-            ));
+            warnings.push(reasons::column_voicemail(&self.names.name(at)));
         }
         let kept =
             self.columns.values().filter(|column| column.is_chosen && !options.chosen.names(&column.key));
         let kept = kept.map(|column| format!("{} ({})", column.name, column.meaning.name()));
-        warnings.extend(warning(("these columns are read as chosen in an earlier import", kept.collect())));
+        warnings.extend(warning_about((reasons::columns_kept(), kept.collect())));
         warnings
     }
 

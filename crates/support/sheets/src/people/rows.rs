@@ -5,6 +5,7 @@
 
 use notation::{is_placeholder, without_decimals};
 use proto::v1::{Addresses, ImportRow, PersonFields, RowStanding};
+use reasons::Reason;
 
 use super::guess::{PHONE, USER};
 use super::header::{PeopleHeader, SheetColumn};
@@ -13,7 +14,7 @@ use crate::cell::{self, flag, number, plain, with_ascii_digits};
 use crate::formula::unguarded;
 use crate::holder::HolderField;
 use crate::meaning::ColumnMeaning;
-use crate::table::{Row, warning};
+use crate::table::{Row, warning_about};
 use crate::telephone::{business_phone, is_formatted, marked_extension, telephone_number, typed_extension};
 
 /// The longest cell of a column that is read, in bytes.
@@ -323,20 +324,18 @@ impl RowReader<'_> {
 }
 
 impl Remarks {
-    pub fn warnings(self) -> Vec<String> {
+    pub fn warnings(self) -> Vec<Reason> {
         let of_lines = [
-            ("further cells cannot be read and are left out, on these lines", self.further_odd_cells),
-            ("these lines repeat the header row", self.heads),
-            ("these lines are further devices of an extension, and are passed over", self.devices),
-            ("these lines are totals or headings, and are passed over", self.totals),
-            ("these lines share a business phone, so it is not used as their address", self.shared_phones),
-            ("the extension on these lines is no number", self.odd_extensions),
-            (
-                "the roles on these lines are passed over; a column `vedette_role` can have user, reception and administrator",
-                self.roles,
-            ),
+            (reasons::lines_odd_cells(), self.further_odd_cells),
+            (reasons::lines_header(), self.heads),
+            (reasons::lines_devices(), self.devices),
+            (reasons::lines_totals(), self.totals),
+            (reasons::lines_shared_phone(), self.shared_phones),
+            (reasons::lines_no_number(), self.odd_extensions),
+            (reasons::lines_roles(), self.roles),
         ];
-        self.odd_cells.into_iter().chain(of_lines.into_iter().filter_map(warning)).collect()
+        let of_cells = self.odd_cells.into_iter().map(Reason::from);
+        of_cells.chain(of_lines.into_iter().filter_map(warning_about)).collect()
     }
 
     /// Returns the value of a cell, or adds the warning about the cell.

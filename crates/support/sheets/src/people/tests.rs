@@ -77,7 +77,10 @@ fn the_role_of_another_system_makes_no_administrator() {
         ("Number,Role,AuthID,Vedette role\n101,users,x,administrator", Some("administrator")),
     ] {
         assert_eq!(fields(sheet)[0].role.as_deref(), role, "{sheet}");
-        assert!(role.is_some() || read(sheet).warnings.concat().contains("`vedette_role`"), "{sheet}");
+        assert!(
+            role.is_some() || Reason::from_iter(read(sheet).warnings).to_string().contains("`vedette_role`"),
+            "{sheet}"
+        );
     }
 }
 
@@ -126,7 +129,7 @@ fn an_odd_cell_is_left_out_with_a_warning() {
     assert_eq!(addresses(sheet), ["", "104", "105", "", "108"]);
     assert_eq!(warnings.len(), expected.len(), "{warnings:?}");
     for (warning, expected) in warnings.iter().zip(expected) {
-        assert!(warning.contains(expected), "{warning}");
+        assert!(warning.to_string().contains(expected), "{warning}");
     }
 }
 
@@ -191,7 +194,11 @@ fn a_number_is_read_as_meant_or_left_out_in_every_column_of_numbers() {
             let sheet = format!("{column};password\n{typed};a");
 
             assert_eq!(addresses(&sheet), [meant], "{sheet}");
-            assert_eq!(read(&sheet).warnings.concat().contains("line 2"), meant.is_empty(), "{sheet}");
+            assert_eq!(
+                Reason::from_iter(read(&sheet).warnings).to_string().contains("line 2"),
+                meant.is_empty(),
+                "{sheet}"
+            );
         }
     }
 }
@@ -261,7 +268,7 @@ fn a_file_that_needs_another_choice_is_refused_with_its_columns() {
     ] {
         let bad = people(b"Staff\nKlappe;Wer\n101;Anna", &options(chosen)).unwrap_err();
 
-        assert!(bad.reason.contains(expected), "{bad}");
+        assert!(bad.reason.to_string().contains(expected), "{bad}");
         assert_eq!([&bad.columns[1].name, &bad.columns[1].example], ["Wer", "Anna"]);
     }
 }
@@ -276,9 +283,9 @@ fn a_file_is_read_in_the_chosen_encoding() {
     };
 
     assert_eq!(read(Some("windows-1250")).unwrap().rows[0].fields.as_ref().unwrap().name(), "Łukasz");
-    assert!(read(None).unwrap_err().remedy.contains("choose its encoding"));
-    assert!(read(Some("utf-8")).unwrap_err().reason.contains("not in UTF-8"));
-    assert!(read(Some("morse")).unwrap_err().reason.contains("no known encoding"));
+    assert!(read(None).unwrap_err().remedy.to_string().contains("choose its encoding"));
+    assert!(read(Some("utf-8")).unwrap_err().reason.to_string().contains("not in UTF-8"));
+    assert!(read(Some("morse")).unwrap_err().reason.to_string().contains("no known encoding"));
 }
 
 #[test]

@@ -5,6 +5,7 @@ use catalogue::PERSON_TEXTS;
 use http_api::query::ImportQuery;
 use proto::{op, v1};
 use provisioning::RowAction;
+use reasons::Reason;
 use sheets::{BadSheet, PeopleSheet, SheetColumn, SheetOptions};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
@@ -49,7 +50,7 @@ impl ImportApi {
             Ok(sheet) => sheet,
             Err(bad) => {
                 *columns = bad.columns;
-                let hint = format!("{}; nothing was changed", bad.remedy);
+                let hint = bad.remedy.and(reasons::nothing_changed());
                 return Err(ApiError::bad_request(bad.reason, hint));
             }
         };
@@ -60,8 +61,7 @@ impl ImportApi {
                 })
             };
             let lines = sheet.rows.iter().filter(is_unmatchable).map(|row| row.line.to_string()).collect();
-            let text = "these lines have no readable number, mail address or id, so their people may count as missing";
-            sheet.warnings.extend(sheets::warning((text, lines)));
+            sheet.warnings.extend(sheets::warning_about((reasons::lines_unmatched(), lines)));
         }
         *columns = sheet.columns;
         request.rows = sheet.rows;
@@ -73,7 +73,7 @@ impl ImportApi {
         choices::check_rows(&request)?;
 
         let mut import = self.import(caller, request).await?;
-        import.plan.warnings.splice(..0, unread.into_iter().chain(sheet.warnings));
+        import.file_warnings = unread.into_iter().map(Reason::from).chain(sheet.warnings).collect();
         if let Some(items) = to_keep
             && !query.preview
             && import.count(RowAction::Refused) == 0

@@ -5,6 +5,7 @@ use http_api::json;
 use placement::PresentityKey;
 use presence::policy::{Condition, Handling, Rule, Ruleset, Watcher};
 use presence::time::Timestamp;
+use reasons::Reason;
 
 use super::written;
 use crate::managers::clock;
@@ -25,11 +26,11 @@ struct Sample {
 }
 
 /// Returns the warning about one of the subject's rules; empty if there is none.
-pub async fn warning(service: &ApiService, subject: &PresentityKey, rule: &Rule, rules: &Ruleset) -> String {
+pub async fn warning(service: &ApiService, subject: &PresentityKey, rule: &Rule, rules: &Ruleset) -> Reason {
     let json::Rule { watchers, except, until, .. } = written(rule);
     let now = clock::now().date();
     if until.parse::<jiff::Timestamp>().is_ok_and(|until| until < now) {
-        return format!("the rule has ended already, at {until}");
+        return reasons::rule_ended(&until);
     }
     let named = watchers.iter().chain(&except).filter_map(|text| match text.strip_prefix("*@") {
         Some(domain) => Some(PresentityKey::of_domain(domain)),
@@ -53,28 +54,27 @@ pub async fn warning(service: &ApiService, subject: &PresentityKey, rule: &Rule,
         except.contains(&sample.text) || sample.aliases.iter().any(|other| except.contains(&other.uri()))
     };
     let is_empty = samples.len() == watchers.len() && samples.iter().all(is_excepted);
-    let conflict =
-        conflict.or_else(|| is_empty.then(|| "the exceptions leave no watcher in the rule".to_owned()));
-    unknown.and(conflict.unwrap_or_default()).to_string()
+    match conflict {
+        Some(conflict) => unknown.and(conflict),
+        None if is_empty => unknown.and(reasons::rule_empty()),
+        None => unknown,
+    }
 }
 
 /// Describes the first watcher to whom another rule gives more.
-fn outweighed(rule: &Rule, rules: &Ruleset, samples: &[Sample], now: Timestamp) -> Option<String> {
+fn outweighed(rule: &Rule, rules: &Ruleset, samples: &[Sample], now: Timestamp) -> Option<Reason> {
     samples.iter().find_map(|sample| {
         let Rule { id, handling, .. } = sample.stronger_rule(rule, rules, now)?;
         let effect = match handling.unwrap_or(Handling::Block) {
-            _ if *handling == rule.handling => "sees more".to_owned(),
-            handling => format!("gets `{}`", handling.as_str()),
+            _ if *handling == rule.handling => reasons::rule_shows_more(&sample.text, &id),
+            handling => reasons::rule_handles(&sample.text, &handling.as_str(), &id),
         };
-        Some(format!(
-            "{} still {effect} by the rule {id}: remove that rule, or give it an exception",
-            sample.text
-        ))
+        Some(effect.because(reasons::remove_or_except()))
     })
 }
 
 /// Describes the first rule about a domain that this rule about everybody outweighs.
-fn outweighs_domain(rule: &Rule, rules: &Ruleset, now: Timestamp) -> Option<String> {
+fn outweighs_domain(rule: &Rule, rules: &Ruleset, now: Timestamp) -> Option<Reason> {
     let is_outweighed = |other: &&Rule| {
         let domain = written(other).watchers.into_iter().find(|text| text.starts_with("*@"));
         domain
@@ -84,7 +84,7 @@ fn outweighs_domain(rule: &Rule, rules: &Ruleset, now: Timestamp) -> Option<Stri
     let others = rules.rules().iter().filter(|other| grants_more(rule, other));
     let other =
         (written(rule).watchers == ["*"]).then(|| others.take(MAX_COMPARED).find(is_outweighed))??;
-    Some(format!("the rule outweighs {}: make that domain an exception if its rule is to apply", other.id))
+    Some(reasons::rule_outweighs(&other.id))
 }
 
 /// Returns whether `rule` has a higher handling than `other`, or shows a watcher what `other` does not.
@@ -147,6 +147,7 @@ mod tests {
         let samples: Vec<_> = written(last).watchers.iter().map(|text| Sample::of(text)).collect();
         outweighed(last, &rules, &samples, Timestamp(1))
             .or_else(|| outweighs_domain(last, &rules, Timestamp(1)))
+            .map(|found| found.to_string())
     }
 
     #[test]

@@ -91,7 +91,8 @@ impl PbxChecker {
         let findings = findings.map(|CheckFinding { part, verdict, text }| v1::PbxFinding {
             part: part.to_owned(),
             verdict: verdict.name().to_owned(),
-            text,
+            text: text.to_string(),
+            text_clauses: proto::clauses_of(&text),
         });
         Ok(v1::PbxCheck {
             domain: pbx.settings.domain.clone(),
@@ -281,7 +282,7 @@ impl RunningCheck<'_> {
         (control.up > 0 && !control.error.is_empty()).then(|| CheckFinding {
             part: if pbx.has_ami() { "ami" } else { "event_socket" },
             verdict: CheckVerdict::Warning,
-            text: format!("the last report of the running link: {}", control.error),
+            text: format!("the last report of the running link: {}", control.error).into(),
         })
     }
 
@@ -322,7 +323,7 @@ impl RunningCheck<'_> {
         let warnings = phones.chunk_by(|one, next| one.1 == next.1).map(|alike| {
             let users: Vec<_> = alike.iter().take(MAX_UNVOUCHED).map(|(user, _)| user.as_str()).collect();
             let text = format!("{}: {}", users.join(", "), alike[0].1.advice());
-            CheckFinding { part: "vouches", verdict: CheckVerdict::Warning, text }
+            CheckFinding { part: "vouches", verdict: CheckVerdict::Warning, text: text.into() }
         });
         warnings.collect()
     }
@@ -339,7 +340,7 @@ fn overridden_upstream(api: &OfficeApi, pbx: &CheckedPbx) -> Option<CheckFinding
     let text = format!(
         "--upstream or `dispatcher.upstreams` wins for {domain}; remove that setting unless it names this PBX"
     );
-    Some(CheckFinding { part: "upstream", verdict: CheckVerdict::Warning, text })
+    Some(CheckFinding { part: "upstream", verdict: CheckVerdict::Warning, text: text.into() })
 }
 
 /// Returns a warning if the PBX vouches, and the people of new extensions cannot be added.
@@ -352,7 +353,7 @@ fn full_tenant(api: &OfficeApi, pbx: &CheckedPbx) -> Option<CheckFinding> {
         "{domain} has reached its limit of people, so the phones of further extensions get no lamps; remove some people, or ask the \
          operator to raise the limit"
     );
-    Some(CheckFinding { part: "vouches", verdict: CheckVerdict::Warning, text })
+    Some(CheckFinding { part: "vouches", verdict: CheckVerdict::Warning, text: text.into() })
 }
 
 async fn in_time<T>(deadline: Instant, step: impl Future<Output = Result<T, String>>) -> Result<T, String> {

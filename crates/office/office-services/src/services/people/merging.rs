@@ -84,6 +84,7 @@ fn preview(merge: &MergePlan) -> v1::PeopleMerged {
     }
 }
 
+/// `MergePage::effects` of `pages` words the same effects in each language, so a new effect needs its text there too.
 fn effects(MergePlan { moving, staying }: &MergePlan, person: &Person) -> Vec<String> {
     let kept = &staying.address;
     let former = &moving.address;

@@ -12,7 +12,7 @@ use sheets::{COLUMN_MEANINGS, ColumnMeaning, MAX_CHOICES, SheetColumn};
 use super::words::{ENCODINGS, meaning_label, question_text, summary};
 use crate::language::{Phrase, t};
 use crate::view::role_label;
-use crate::visitor::{Fields, capitalised};
+use crate::visitor::{Fields, sentence};
 
 /// The rows that a preview shows.
 const MAX_ROWS: usize = 2_000;
@@ -210,7 +210,7 @@ impl Preview {
         self.logs_sender_out = import.plan.logs_sender_out;
         // The questions have a part of their own.
         let warnings = import.warnings_without_questions();
-        self.warnings = warnings.map(|warning| capitalised(warning).replace('`', "\"")).collect();
+        self.warnings = warnings.map(|warning| sentence(&warning).replace('`', "\"")).collect();
 
         let kept: BTreeSet<_> = fields.all("keep").collect();
         for is_disabled in [false, true] {
