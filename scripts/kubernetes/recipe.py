@@ -1,6 +1,7 @@
 """The parts of docs/kubernetes-edge.md that provider.py runs on this computer: Kamailio, the script that follows the pods, and billing.
 
-The files are the named blocks of that page, and those that it links in docs/recipes. Only addresses, folders and the namespace are replaced.
+The files are the named blocks of that page, and those that it links in docs/recipes. Only addresses, folders and the namespace are
+replaced.
 """
 
 import contextlib
