@@ -296,7 +296,8 @@ impl AmiListing {
         for (extension, phones) in &self.phones {
             let channel = template.of(extension);
             // A channel into the dialplan or through a trunk reaches its phone in a way that no hint shows.
-            let is_indirect = !is_phone(&channel) || channel.contains('@');
+            let has_trunk = channel.contains('@') || channel.matches('/').count() > 1;
+            let is_indirect = has_trunk || !is_phone(&channel);
             if is_indirect || phones.iter().any(|phone| phone.eq_ignore_ascii_case(&channel)) {
                 return None;
             }
@@ -488,6 +489,7 @@ mod tests {
             ("pjsip/{user}", None),
             ("Local/{user}@phones", None),
             ("PJSIP/{user}@proxy", None),
+            ("IAX2/peer/{user}", None),
         ] {
             let mut listing = listing_of_features(channel);
 
