@@ -354,7 +354,7 @@ clauses! {
         erase_and_alias() = "erase one entry, and add its address as an alias";
         merge_supplied(address) = "the account {address} would add the second entry again";
         remove_account_first() = "remove it in billing or the accounts file first, or keep that address";
-        merge_two_users() = "the user directory has a user for each of the two entries";
+        merge_two_users() = "the identity provider has a user for each of the two entries";
         delete_one_user() = "if they are really one person, delete one of these users there first";
         bad_pair(person, entry) = "{person} and {entry} are not a person without a number and an active number";
         merge_on_page() = "erase a leaver first; the page of a person, and `vedette ctl people merge`, merge any two entries";

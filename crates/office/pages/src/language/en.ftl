@@ -493,7 +493,8 @@ refusal-pattern-characters = { $value } has characters that no number has; write
 # The text of the fault in a pattern has the remedy too.
 refusal-pattern-remedy = {""}
 refusal-bad-person-address = this is not one extension or address, such as 101 or anna
-refusal-use-domain = use a domain of your company
+refusal-use-domain = use a domain for which you are logged in
+refusal-merge-two-users = your company's user directory, such as Entra or Okta, has a user for each of the two entries
 refusal-bad-extension = the new extension is not one number or address, such as 101 or anna
 refusal-rule-handles = the rule { $rule } still decides about { $watcher }
 refusal-columns-alike = { $one } and { $other } are chosen with the same meaning

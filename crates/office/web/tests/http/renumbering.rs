@@ -3,7 +3,8 @@
 use http_client::Method;
 use serde_json::{Value, json};
 
-use crate::server::{Api, TOKEN, until};
+use crate::pages::Browser;
+use crate::server::{Api, TENANT, TOKEN, until};
 
 #[tokio::test]
 async fn two_people_swap_with_their_forwards_and_their_places_in_the_forwards_of_others() {
@@ -62,6 +63,28 @@ async fn a_merge_keeps_the_number_the_role_the_forwards_and_the_places_in_the_fo
         "away"
     );
     assert_eq!(api.ask(Method::GET, "/v1/people/ben@vedette.test", TOKEN, &Value::Null).await.0, 404);
+}
+
+#[tokio::test]
+async fn the_page_of_a_merge_names_the_same_effects_as_the_api() {
+    let (_manager, api) = Api::with_manager().await;
+    api.add_person("812", "Ben").await;
+    api.add_person("ben", "Ben Kurz").await;
+    api.operate(Method::PATCH, "/v1/people/ben@vedette.test", json!({"blocked": true})).await;
+    let mut browser = Browser::new(&api);
+    until("the log-in", async || browser.log_in_with(TENANT).await.status() == 303).await;
+    let request = json!({"with": "812", "preview": true});
+
+    let preview = api.operate(Method::POST, "/v1/people/ben@vedette.test/merge", request).await;
+    let page = browser.text("/admin/person?of=ben&merge=812").await;
+
+    let effects = preview["effects"].as_array().unwrap();
+    let items =
+        String::from_iter(effects.iter().map(|effect| format!("<li>{}</li>", effect.as_str().unwrap())));
+    assert!(items.contains("the person is blocked"), "{items}");
+    // The page writes a role with a capital letter.
+    let page = page.replace("&#39;", "'").to_lowercase();
+    assert!(page.contains(&format!("<ul>{}</ul>", items.to_lowercase())), "{items}\n{page}");
 }
 
 #[tokio::test]
