@@ -82,9 +82,7 @@ pub fn text(what: &str, typed: &str) -> Result<String, BadChange> {
     }
     match text.chars().count() {
         0..=MAX_TEXT => Ok(text),
-        count => {
-            Err(Invalid.because(format!("the {what} has {count} characters"), reasons::at_most(&MAX_TEXT)))
-        }
+        count => Err(Invalid.because(reasons::text_length(&what, &count), reasons::at_most(&MAX_TEXT))),
     }
 }
 

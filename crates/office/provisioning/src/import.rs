@@ -64,6 +64,8 @@ pub struct ImportPlan {
     pub repeated_questions: Vec<String>,
     /// The import changes the address of the administrator who sends it.
     pub moves_sender: bool,
+    /// Afterwards people without a number stand beside numbers without a person.
+    pub may_add_doubles: bool,
     /// Of [`Importer::supply`]: why accounts or their aliases are passed over.
     pub problems: Vec<String>,
     /// The new main addresses, by the former ones.
@@ -176,9 +178,7 @@ impl Importer<'_> {
             let warnings = absence::emptied_departments(&tenancy, &plan);
             plan.warnings.extend(limited(warnings, "empty a department"));
         }
-        if may_add_doubles(&tenancy, &plan) {
-            plan.warnings.push("people without a number stand beside numbers without a person, so some may be listed twice; pair them on the page People, or with `vedette ctl people pairs`".to_owned());
-        }
+        plan.may_add_doubles = may_add_doubles(&tenancy, &plan);
         plan.after_moves = tenancy;
         plan
     }

@@ -359,10 +359,10 @@ pub fn refuse_lists(
     match catalogue::names(person)
         .find(|name| lists.contains(*name) && tenancy.catalogue.person(name).is_none())
     {
-        Some(list) => Err(refusal(BadChangeKind::Conflict.because(
-            format!("{list} is the address of a list"),
-            "choose another address, or remove the list first",
-        ))),
+        Some(list) => Err(refusal(
+            BadChangeKind::Conflict
+                .because(reasons::address_of_list(&list), reasons::other_address_than_list()),
+        )),
         None => Ok(()),
     }
 }

@@ -310,6 +310,7 @@ clauses! {
         check_or_add() = "check the address, or add the person";
         bad_person_address(flaw) = "the address {flaw}";
         name_has_field() = "the name of the person has a field of its own";
+        text_length(field, count) = "the {field} has {count} characters";
         write_mail() = "write it as anna@example.com";
         foreign_domain(domain) = "{domain} is no domain of this log-in";
         use_domain(domains) = "use {domains}";
@@ -375,6 +376,11 @@ clauses! {
 
         // Lists, and rules about watchers
         write_future_account(address) = "write {address} if it is a list or a future account";
+        address_of_user(address) = "{address} is the address of a user, so it cannot be a list";
+        other_list_address() = "give the list an address that no account has";
+        address_of_list(address) = "{address} is the address of a list";
+        other_extension_than_list() = "choose another extension, or remove the list first";
+        other_address_than_list() = "choose another address, or remove the list first";
         list_too_long(limit) = "the list has more than {limit} entries, which is the limit";
         several_lists() = "use several lists";
         list_entries(address, entries) = "the list {address} has {entries} entries";
@@ -396,6 +402,8 @@ clauses! {
         write_rows() = "write a row for each person below the header row";
         file_no_header() = "no row names a column with the address or the extension";
         choose_column() = "choose which column has it, or begin with a row such as extension,name,department,email";
+        header_is_person(address) = "the first row is a person, {address}, and names no columns";
+        add_header() = "begin the file with a row such as extension,name,department,email";
         columns_alike(one, other, meaning) = "{one} and {other} are both chosen as {meaning}";
         choose_one_column() = "choose one";
         columns_unread() = "these columns are not read";
@@ -411,6 +419,8 @@ clauses! {
         lines_shared_phone() = "these lines share a business phone, so it is not used as their address";
         lines_no_number() = "the extension on these lines is no number";
         lines_roles() = "the roles on these lines are passed over; a column `vedette_role` can have user, reception and administrator";
+        maybe_listed_twice() = "people without a number stand beside numbers without a person, so some may be listed twice; pair them on the page People, or with `vedette ctl people pairs`";
+        no_sip_passwords(count) = "{count} of the new people have no SIP password, which their phones need unless the PBX checks the passwords";
         nothing_changed() = "nothing was changed";
         lines_unmatched() = "these lines have no readable number, mail address or id, so their people may count as missing";
 

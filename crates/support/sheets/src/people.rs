@@ -74,6 +74,9 @@ pub fn people(bytes: &[u8], options: &SheetOptions) -> Result<PeopleSheet, BadSh
     let first: Vec<_> = later.by_ref().take(EXAMPLE_ROWS).collect();
     first.iter().flatten().for_each(|row| header.take_examples(row));
     let columns: Vec<_> = header.columns.values().cloned().collect();
+    if let Some(address) = header.address_as_name() {
+        return Err(BadSheet::new(reasons::header_is_person(&address), reasons::add_header()));
+    }
     if let Err(bad) = check_choices(&header, &options.chosen) {
         return Err(BadSheet { columns, ..bad });
     }

@@ -6,6 +6,7 @@ use sip::Name;
 use test_kit::{Phone, Server, free_address, until};
 
 use crate::VEDETTE;
+use crate::browser::Browser;
 
 const PACKAGED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scripts/package/vedette.toml");
 
@@ -69,6 +70,17 @@ fn a_pbx_ends_the_demo_accounts_and_their_subscriptions_until_they_have_other_pa
     server.ctl(&["people", "set", "bob", "--sip-password-file", &file(&server, "bobs own password")]);
     let answer = Phone::new("bob", server.sip).subscribe("carol").0;
     assert!(!answer_text(&answer).contains("Demo"), "the former password is only wrong");
+}
+
+#[test]
+fn the_form_of_the_pbx_warns_the_administrator_of_the_demo() {
+    let server = VEDETTE.up(&["--managers", "1"]);
+    let mut admin = Browser::of(&server);
+    admin.submit("/login", "account=admin@vedette.test&password=adminpw");
+
+    let page = admin.send("GET", "/admin/pbx", "");
+
+    assert!(page.contains("ends the demo accounts"), "{page}");
 }
 
 #[test]

@@ -1,11 +1,10 @@
 //! What ends when an account is blocked or removed, and when an administrator or a token loses its rights.
 
-use std::collections::BTreeMap;
-
 use serde_json::{Value, json};
-use test_kit::{Phone, Server, http, until};
+use test_kit::{Phone, Server, until};
 
 use crate::VEDETTE;
+use crate::browser::Browser;
 use crate::pbx::send;
 
 const OPERATOR: &str = "the-token-of-the-operator";
@@ -62,7 +61,7 @@ fn the_invitations_of_a_leaver_end_and_the_tokens_are_named() {
     until("alice is logged out", || !alice.send("GET", "/admin", "").starts_with("HTTP/1.0 200"));
 
     let fields = format!("code={code}&password=the+leaver+knows+this&again=the+leaver+knows+this");
-    let accepted = Browser::of(&office).submit(&format!("/invitation?code={code}"), &fields);
+    let accepted = Browser::of(&office.server).submit(&format!("/invitation?code={code}"), &fields);
     assert!(
         accepted.starts_with("HTTP/1.0 403") && accepted.contains("invitation was used, was"),
         "{accepted}"
@@ -106,7 +105,7 @@ fn a_new_password_or_a_reset_ends_the_invitations_of_an_administrator_and_names_
         let office = Office::with_directory();
         let (_, code) = office.alice_makes_a_token_and_invites_bob();
         let link = format!("/invitation?code={code}");
-        let is_valid = || Browser::of(&office).send("GET", &link, "").starts_with("HTTP/1.0 200");
+        let is_valid = || Browser::of(&office.server).send("GET", &link, "").starts_with("HTTP/1.0 200");
         assert!(is_valid());
 
         let answer = office.ask(OPERATOR, "PATCH", ALICE, &change);
@@ -191,7 +190,7 @@ impl Office {
     /// Returns her browser, and the code of the invitation.
     fn alice_makes_a_token_and_invites_bob(&self) -> (Browser<'_>, String) {
         self.ask(OPERATOR, "PATCH", ALICE, &json!({ "role": "administrator" }));
-        let mut alice = Browser::of(self);
+        let mut alice = Browser::of(&self.server);
         alice.submit("/login", "account=alice@vedette.test&password=alicepw");
         alice.submit("/admin/tokens", "name=spare&role=administrator");
         let invited = alice.submit("/admin/person?of=bob@vedette.test", "do=invite");
@@ -226,43 +225,4 @@ fn staff() -> String {
 
 fn account(name: &str) -> String {
     format!("[[account]]\nuri = 'sip:{name}@vedette.test'\npassword = '{name}pw'\n")
-}
-
-struct Browser<'a> {
-    server: &'a Server,
-    cookies: BTreeMap<String, String>,
-}
-
-impl Browser<'_> {
-    fn of(office: &Office) -> Browser<'_> {
-        Browser { server: &office.server, cookies: BTreeMap::new() }
-    }
-
-    /// Opens a page, and sends its form with these fields.
-    fn submit(&mut self, path: &str, fields: &str) -> String {
-        let page = self.send("GET", path, "");
-        self.keep_cookies(&page);
-        let hidden = |name: &str| {
-            let (_, rest) = page.split_once(&format!(r#"name="{name}" value=""#)).unwrap_or_default();
-            rest.split('"').next().unwrap_or_default()
-        };
-        let answer =
-            self.send("POST", path, &format!("{fields}&form={}&id={}", hidden("form"), hidden("id")));
-        self.keep_cookies(&answer);
-        answer
-    }
-
-    fn send(&self, method: &str, path: &str, body: &str) -> String {
-        let cookies: Vec<_> = self.cookies.iter().map(|(name, value)| format!("{name}={value}")).collect();
-        let headers =
-            format!("Cookie: {}\r\nContent-Type: application/x-www-form-urlencoded\r\n", cookies.join("; "));
-        http::send(self.server.http, method, path, &headers, body).to_string()
-    }
-
-    fn keep_cookies(&mut self, response: &str) {
-        let cookies = response
-            .lines()
-            .filter_map(|line| line.strip_prefix("set-cookie: ")?.split(';').next()?.split_once('='));
-        self.cookies.extend(cookies.map(|(name, value)| (name.to_owned(), value.to_owned())));
-    }
 }

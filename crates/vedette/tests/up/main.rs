@@ -2,6 +2,7 @@
 
 mod accounts;
 mod auth_check;
+mod browser;
 mod calendars;
 mod command_line;
 mod connectors;

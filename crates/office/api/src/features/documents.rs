@@ -128,8 +128,10 @@ impl DocumentApi {
         // A user's rights cover only the user, also where billing knows no accounts.
         let is_user = matches!(caller.rights, Some(Rights::User(_) | Rights::Reception(_)));
         if is_user || self.gate.readers.resolve(RequestKind::Write, address).await?.is_account {
-            let error = format!("{} is the address of a user, so it cannot be a list", address.uri());
-            return Err(ApiError::conflict(error, "give the list an address that no account has"));
+            return Err(ApiError::conflict(
+                reasons::address_of_user(&address.uri()),
+                reasons::other_list_address(),
+            ));
         }
         Ok(())
     }

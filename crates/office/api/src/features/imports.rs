@@ -128,7 +128,12 @@ impl Import {
     pub fn warnings_without_questions(&self) -> impl Iterator<Item = Reason> {
         let of_plan =
             self.plan.warnings.iter().filter(|warning| !self.plan.repeated_questions.contains(warning));
-        self.file_warnings.iter().cloned().chain(of_plan.map(|warning| Reason::from(warning.as_str())))
+        self.file_warnings.iter().cloned().chain(of_plan.map(|warning| self.with_code(warning)))
+    }
+
+    fn with_code(&self, warning: &str) -> Reason {
+        let clause = self.plan.warning_clauses.iter().find(|clause| clause.text == warning);
+        proto::reason_of(warning, Vec::from_iter(clause.cloned()))
     }
 
     /// Waits for progress, and returns the number of people stored so far; `None` at the end.

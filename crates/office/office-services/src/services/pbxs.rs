@@ -66,7 +66,13 @@ impl Pbxs for PbxsService {
         let pbxs = sorted.into_iter().map(|(domain, entry)| listed(api, domain, entry, &groups));
         let is_locked = api.locks_entries_for(&rights);
         let pbxs = pbxs.map(|pbx| Pbx { is_locked: is_locked && pbx.by_operator, ..pbx });
-        Ok(Response::new(PbxList { pbxs: pbxs.collect(), groups: api.demux.ids().len() as u32, unvouched }))
+        let has_demo = only.as_ref().is_some_and(|domain| demo::is_open_in(api, domain));
+        Ok(Response::new(PbxList {
+            pbxs: pbxs.collect(),
+            groups: api.demux.ids().len() as u32,
+            has_demo,
+            unvouched,
+        }))
     }
 
     async fn set(&self, request: Request<SetPbxRequest>) -> RpcResult<Pbx> {

@@ -12,7 +12,12 @@ use subscription_manager::office::{new_id, refusal};
 use tonic::Status;
 use tracing::info;
 
-use crate::state::OfficeLink;
+use crate::state::{OfficeApi, OfficeLink};
+
+pub fn is_open_in(api: &OfficeApi, domain: &str) -> bool {
+    api.has_accounts
+        && demo::open_in_catalogue(&api.known_catalogue()).iter().any(|account| account.domain() == domain)
+}
 
 /// Returns when no demo account is open, or at once if the cluster has no PBX.
 pub async fn end(link: &OfficeLink) -> Result<(), Status> {

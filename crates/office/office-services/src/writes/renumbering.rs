@@ -39,10 +39,10 @@ pub fn request(
     command: Renumber,
 ) -> Result<ChangeCatalogue, Status> {
     if let Some(change) = command.changes.iter().find(|change| lists.contains(change.to.as_str())) {
-        return Err(refusal(BadChangeKind::Conflict.because(
-            format!("{} is the address of a list", change.to),
-            "choose another extension, or remove the list first",
-        )));
+        return Err(refusal(
+            BadChangeKind::Conflict
+                .because(reasons::address_of_list(&change.to), reasons::other_extension_than_list()),
+        ));
     }
     let audit = catalogue::renumbering_entries(&write.audit_entry(), &command);
     Ok(ChangeCatalogue {

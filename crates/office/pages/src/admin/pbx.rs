@@ -139,6 +139,7 @@ struct PbxPage {
     is_of_operator: bool,
     is_operator: bool,
     is_delegated: bool,
+    has_demo: bool,
     findings: Vec<ShownFinding>,
     /// `None` without a control link, and if the visitor may not change the features.
     features: Option<Features>,
@@ -167,7 +168,9 @@ struct Editable {
 
 impl Editor for PbxEditor {
     async fn show(visit: &Visit, form: Form) -> Answer {
-        let stored = stored(visit).await?;
+        let found = visit.service().pbxs.list(visit.caller(), &visit.domain()).await?;
+        let has_demo = found.has_demo;
+        let stored = stored(found);
         let editable = Editable::of(visit, stored.as_ref());
         let is_of_operator =
             stored.as_ref().is_some_and(|(_, entry)| entry.by_operator) && !visit.is_operator();
@@ -194,6 +197,7 @@ impl Editor for PbxEditor {
             is_of_operator,
             is_operator: visit.is_operator(),
             is_delegated: editable.is_delegated,
+            has_demo,
             findings,
             features: editable.link.map(|link| Features::of(&settings, link)),
             sections,
@@ -211,7 +215,7 @@ impl Editor for PbxEditor {
         if fields.get("do") == "check" {
             return Ok(Outcome::checked("", worded(service.pbxs.check(caller, &domain, None).await?)));
         }
-        let stored = stored(visit).await?;
+        let stored = stored(service.pbxs.list(caller, &domain).await?);
         let editable = Editable::of(visit, stored.as_ref());
         let mut settings = stored.map(|(pbx, _)| pbx.settings).unwrap_or_default();
         if !editable.is_delegated {
@@ -233,7 +237,7 @@ impl Editor for PbxEditor {
             .map_err(without_setting)?;
         // The entry is stored, so a check that is refused or late must not look like a refused form.
         Ok(match timeout(CHECK_AFTER_SAVING, service.pbxs.check(caller, &domain, None)).await {
-            Ok(Ok(check)) => Outcome::checked(&t("admin-saved").to_string(), worded(check)),
+            Ok(Ok(check)) => saved(worded(check)),
             _ => Outcome::done(Done::Saved, PATH, &[("domain", &domain)]),
         })
     }
@@ -286,6 +290,12 @@ impl ShownFinding {
     }
 }
 
+fn saved(check: json::PbxCheck) -> Outcome {
+    let has_failed = check.findings.iter().any(|finding| finding.verdict == PbxVerdict::Fails);
+    let notice = if has_failed { t("admin-pbx-saved-but-fails") } else { t("admin-saved") };
+    Outcome::checked(&notice.to_string(), check)
+}
+
 /// Words the findings by the texts of the pages, also in English, because the words of the API name settings that no field shows.
 fn worded(mut check: v1::PbxCheck) -> json::PbxCheck {
     for finding in &mut check.findings {
@@ -311,8 +321,7 @@ fn sections(visit: &Visit) -> impl Iterator<Item = &'static (&'static str, &'sta
 }
 
 /// Returns the PBX, and its entry, which says who may change it.
-async fn stored(visit: &Visit) -> ApiResult<Option<(json::Pbx, v1::Pbx)>> {
-    let found = visit.service().pbxs.list(visit.caller(), &visit.domain()).await?;
+fn stored(found: v1::PbxList) -> Option<(json::Pbx, v1::Pbx)> {
     let entry = found.pbxs.last().cloned();
-    Ok(json::Pbxs::from(found).pbxs.pop().zip(entry))
+    json::Pbxs::from(found).pbxs.pop().zip(entry)
 }

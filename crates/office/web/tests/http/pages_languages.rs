@@ -153,6 +153,7 @@ async fn the_everyday_refusals_and_warnings_of_an_administrator_are_german() {
         "{merge}"
     );
     assert!(preview.contains("<li>Diese Spalten werden nicht gelesen: room.</li>"), "{preview}");
+    assert!(preview.contains("<li>Neue Personen ohne SIP-Passwort: 1;"), "{preview}");
 }
 
 #[tokio::test]

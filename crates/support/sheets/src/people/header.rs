@@ -105,6 +105,14 @@ impl PeopleHeader {
         self.number_column().is_some() || self.holder.has_email()
     }
 
+    /// Returns the name of the column of addresses if it is an address itself. The row is then a person, who would be lost.
+    pub fn address_as_name(&self) -> Option<&str> {
+        let at = self.number_column().or(self.first(ColumnMeaning::Email))?;
+        let name = &self.columns.get(&at)?.name;
+        let is_number = name.contains(char::is_numeric) && !name.contains(char::is_alphabetic);
+        (is_number || name.contains('@')).then_some(name)
+    }
+
     /// Returns whether only some names end with a colon, as in the filter of a report: `User:,admin,Department:,All`.
     pub fn has_labelled_value(&self) -> bool {
         let labels = self.columns.values().filter(|column| column.name.ends_with(':')).count();

@@ -274,6 +274,17 @@ fn a_file_that_needs_another_choice_is_refused_with_its_columns() {
 }
 
 #[test]
+fn the_first_person_of_a_file_without_a_header_row_is_not_lost_by_a_choice_of_columns() {
+    for (file, chosen) in
+        [("311;Jo\n312;Eva", "311=extension"), ("jo@lab.test;Jo\neva@lab.test;Eva", "jo@lab.test=email")]
+    {
+        let bad = people(file.as_bytes(), &options(chosen)).unwrap_err();
+
+        assert!(bad.reason.has(reasons::ClauseCode::header_is_person), "{bad}");
+    }
+}
+
+#[test]
 fn a_file_is_read_in_the_chosen_encoding() {
     let read = |label: Option<&str>| {
         people(

@@ -12,6 +12,7 @@ use presence_agent::api::{Actor, ApiReply, Write};
 use presence_agent::shard::CommandRefusal;
 use proto::v1::{self, ConnectorRights, ImportPiece, ImportRow, ImportSource, PersonFields};
 use provisioning::{ImportOptions, ImportPlan, Importer, RowAction, RowSource};
+use reasons::Reason;
 use rpc::ReplyStream;
 use rpc::refused;
 use subscription_manager::config::LinkLimits;
@@ -102,10 +103,12 @@ pub async fn import(
         warnings.insert(0, catalogue::OWN_LOCK_OUT.to_owned());
     }
     warnings.append(&mut plan.warnings);
+    let mut coded = Vec::from_iter(plan.may_add_doubles.then(reasons::maybe_listed_twice));
     // The extensions of a PBX have their passwords there, so for that source the warning would come with every import.
     if has_accounts && source != ImportSource::Pbx {
-        warnings.extend(without_passwords(&api.integrations.entries(), &plan));
+        coded.extend(without_passwords(&api.integrations.entries(), &plan));
     }
+    warnings.extend(coded.iter().map(Reason::to_string));
 
     let stores = !request.is_preview && plan.refused == 0;
     if stores && !request.is_confirmed && !plan.upset_domains.is_empty() {
@@ -119,6 +122,7 @@ pub async fn import(
         logs_sender_out: locks_out || plan.moves_sender,
         repeated_questions: std::mem::take(&mut plan.repeated_questions),
         warnings,
+        warning_clauses: coded.iter().flat_map(proto::clauses_of).collect(),
         stored: 0,
         version: tenancy.catalogue.version(),
     };
@@ -256,12 +260,12 @@ fn rows_to_store(first: &ImportPiece) -> usize {
     first.rows.iter().filter(|row| RowAction::named(&row.action).is_some_and(RowAction::stores)).count()
 }
 
-fn without_passwords(entries: &IntegrationEntries, plan: &ImportPlan) -> Option<String> {
+fn without_passwords(entries: &IntegrationEntries, plan: &ImportPlan) -> Option<Reason> {
     let added = plan.people().filter(|person| person.revision == 0);
     let count = added
         .filter(|person| !has_sip_password(person) && !is_vouched(entries, domain_of(&person.address)))
         .count();
-    (count > 0).then(|| format!("{count} of the new people have no SIP password, which their phones need unless the PBX checks the passwords"))
+    (count > 0).then(|| reasons::no_sip_passwords(&count))
 }
 
 /// Completes a plan with what only billing or the accounts file knows.

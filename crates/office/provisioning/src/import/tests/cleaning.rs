@@ -93,7 +93,7 @@ fn a_direct_number_and_a_short_name_are_only_a_suggested_pair() {
     let plan = plan(&before, book, &ImportOptions::default());
 
     assert_eq!(actions(&plan), ["same", "add", "add"]);
-    assert!(plan.warnings.concat().contains("listed twice"));
+    assert!(plan.may_add_doubles);
     assert_eq!(suggested_pairs(&stored(&before, plan)), [["+431234110@lab.test", "110@lab.test"]]);
 }
 
