@@ -103,7 +103,10 @@ pub async fn import(
         warnings.insert(0, catalogue::OWN_LOCK_OUT.to_owned());
     }
     warnings.append(&mut plan.warnings);
-    let mut coded = Vec::from_iter(plan.may_add_doubles.then(reasons::maybe_listed_twice));
+    let mut coded = Vec::new();
+    if plan.may_add_doubles {
+        coded.push(reasons::maybe_listed_twice());
+    }
     // The extensions of a PBX have their passwords there, so for that source the warning would come with every import.
     if has_accounts && source != ImportSource::Pbx {
         coded.extend(without_passwords(&api.integrations.entries(), &plan));
