@@ -272,7 +272,7 @@ async fn the_generated_forms_and_the_refusals_of_the_pages_are_in_german() {
         ("/admin/pbx?lang=de", "Authentifizierungsname"),
         ("/admin/connectors?kind=graph&lang=de", "standardmäßig {user}@{domain}"),
         ("/admin/rules?lang=de", ">Bestimmte Personen</option>"),
-        ("/admin/tokens?for=screen&lang=de", "Neues Token: Anzeige"),
+        ("/admin/tokens?for=screen&lang=de", "Neues Token: Wandanzeige"),
         ("/admin/tenant?lang=de", "<code>00*, +*</code> außer <code>0049*, +49*</code>"),
         ("/admin/audit?from=2027-02-01&to=2027-01-01&lang=de", "Der Zeitraum endet vor seinem Beginn"),
     ] {
