@@ -78,7 +78,9 @@ fn the_agents_keep_the_invariants_on_the_real_cluster() {
     for name in required_names() {
         let reaches = |seed: &&u64| results[seed].split(' ').any(|word| word == name);
         println!("{:>6}  {name}", seeds.iter().filter(reaches).count());
-        for slice in seeds.chunks_exact(SLICE).filter(|slice| !slice.iter().any(|seed| reaches(&seed))) {
+        for slice in
+            seeds.as_chunks::<SLICE>().0.iter().filter(|slice| !slice.iter().any(|seed| reaches(&seed)))
+        {
             missing.push(format!("{name} from seed {}", slice[0]));
         }
     }

@@ -34,6 +34,8 @@
 //! | `incoming` | the calls of other nodes |
 //! | `start` | configures openraft, and spawns the tasks of a group |
 
+#![expect(clippy::result_large_err, reason = "the traits of openraft dictate its errors")]
+
 mod acknowledgements;
 pub mod append_size;
 pub mod applier;

@@ -191,7 +191,7 @@ impl Replica {
     async fn replace_silent_owners(self) {
         // The last time at which the owner was new or a member, or this node did not lead.
         let (mut known, mut last_owner) = (Instant::now(), NodeId(0));
-        for ticket in OWN_TICKETS.. {
+        for ticket in OWN_TICKETS..u64::MAX {
             tokio::time::sleep(LOOK).await;
             let (owner, me) = (NodeId(self.state.lock().owner), self.group.node());
             let leading = self.group.leading().filter(|_| owner != me);

@@ -135,7 +135,7 @@ impl Default for TopologyTimings {
 
 impl TopologyWatcher {
     async fn run(mut self) {
-        for turn in 0_usize.. {
+        for turn in 0..usize::MAX {
             let address = self.address(turn);
             self.has_asked_all = turn + 1 >= self.configured.len();
             if let Err(reason) = self.listen(&address).await {

@@ -81,7 +81,7 @@ pub async fn stay_attached(
     internal_tls: InternalTls,
     reporter: SupportReporter,
 ) {
-    for turn in usize::from(rand::random::<u8>()).. {
+    for turn in usize::from(rand::random::<u8>())..usize::MAX {
         let addresses = managers();
         if let Some(manager) = addresses.get(turn % addresses.len().max(1))
             && let Err(error) = attach(manager, &internal_tls, &reporter).await

@@ -93,7 +93,7 @@ const LONGEST_BRANCH: usize = 64;
 /// More bytes than the seal, an IPv6 address with its port, and the longest branch need.
 const MAX_SEALED: usize = 128;
 
-type SealedVia = SmallVec<[u8; MAX_SEALED]>;
+type SealedVia = SmallVec<u8, MAX_SEALED>;
 
 impl OuterBranches {
     pub fn new(secret: &Secret) -> OuterBranches {
@@ -106,13 +106,13 @@ impl OuterBranches {
         if manager_branch.len() > LONGEST_BRANCH {
             return None;
         }
-        let mut sealed = SealedVia::from_slice(&[0; SEAL]);
+        let mut sealed = SealedVia::from([0; SEAL]);
         match address.ip() {
-            IpAddr::V4(ip) => sealed.extend_from_slice(&ip.octets()),
-            IpAddr::V6(ip) => sealed.extend_from_slice(&ip.octets()),
+            IpAddr::V4(ip) => sealed.extend_from_slice_copy(&ip.octets()),
+            IpAddr::V6(ip) => sealed.extend_from_slice_copy(&ip.octets()),
         }
-        sealed.extend_from_slice(&address.port().to_be_bytes());
-        sealed.extend_from_slice(manager_branch.as_bytes());
+        sealed.extend_from_slice_copy(&address.port().to_be_bytes());
+        sealed.extend_from_slice_copy(manager_branch.as_bytes());
         sealed.push(u8::from(address.is_ipv6()));
         let key = self.via_key.keys().next()?;
         let (seal, text) = sealed.split_at_mut(SEAL);
@@ -129,7 +129,7 @@ impl OuterBranches {
         let length = URL_SAFE_NO_PAD.decode_slice(branch.strip_prefix(COOKIE)?, &mut sealed).ok()?;
         let (seal, encrypted) = sealed[..length].split_first_chunk::<SEAL>()?;
         let text = self.via_key.keys().find_map(|key| {
-            let mut text = SealedVia::from_slice(encrypted);
+            let mut text = SealedVia::from(encrypted);
             encrypt(key, &mut text, seal);
             (seal_of(key, &text) == *seal).then_some(text)
         })?;

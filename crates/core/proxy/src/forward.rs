@@ -320,8 +320,8 @@ pub fn return_path(response: &Message, local: &LocalAddresses) -> Result<ReturnP
 /// Removes this proxy's Via and replaces its inner address in Record-Route, as RFC 3261 16.7 step 8 allows.
 pub fn response_for_phone(response: &Message, local: &LocalAddresses) -> Bytes {
     let edit = Edit::new(response).pop_via();
-    let recorded: SmallVec<[_; 4]> = response.values(Name::RecordRoute).collect();
-    let shown: SmallVec<[_; 4]> = recorded.iter().map(|value| local.masked_record_route(value)).collect();
+    let recorded: SmallVec<_, 4> = response.values(Name::RecordRoute).collect();
+    let shown: SmallVec<_, 4> = recorded.iter().map(|value| local.masked_record_route(value)).collect();
     if shown.iter().all(Option::is_none) {
         return edit.finish();
     }

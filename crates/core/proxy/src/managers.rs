@@ -161,11 +161,11 @@ fn slot_of(request: &Message) -> Option<Slot> {
 pub struct ManagerId(pub u64);
 
 /// Best first.
-pub type Order = SmallVec<[ManagerId; 4]>;
+pub type Order = SmallVec<ManagerId, 4>;
 
 /// The health of each manager; [`ManagerHealth::Down`] for managers that left.
 #[derive(Clone, Debug, Default)]
-pub struct ManagerHealths(SmallVec<[(ManagerId, ManagerHealth); 8]>);
+pub struct ManagerHealths(SmallVec<(ManagerId, ManagerHealth), 8>);
 
 /// The health of a manager, from its connection and its answers to pings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -216,7 +216,7 @@ impl Ranking {
 
     fn order(&self, request: &Message) -> Order {
         if let [(_, only)] = self.nodes[..] {
-            return Order::from_slice(&[only]);
+            return Order::from([only]);
         }
         let presentity = match request.method() {
             Method::Publish => PresentityKey::of(request.request_uri()),

@@ -28,7 +28,7 @@ impl PendingResponses {
     /// The request has its final response. Surplus calls have no effect.
     pub fn complete(&self) {
         let one_less = |pending_responses: usize| pending_responses.checked_sub(1);
-        if self.count.fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_less) == Ok(1) {
+        if self.count.try_update(Ordering::Relaxed, Ordering::Relaxed, one_less) == Ok(1) {
             self.completed.notify_one();
         }
     }

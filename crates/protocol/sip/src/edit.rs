@@ -336,7 +336,7 @@ fn push_with_source(new: &mut Vec<u8>, list: &[u8], source: SocketAddr) {
     let empty = list.iter().take_while(|byte| b", \t".contains(byte)).count();
     let list = &list[empty..];
     let (first, behind) = list.split_at(lex::comma(list).unwrap_or(list.len()));
-    let (sent_by, params) = first.split_at(lex::find_any(first, [b';']).unwrap_or(first.len()));
+    let (sent_by, params) = first.split_at(lex::find_any(first, *b";").unwrap_or(first.len()));
     let Ok(params) = std::str::from_utf8(params) else { return new.extend_from_slice(list) };
     new.extend_from_slice(sent_by.trim_ascii_end());
     let address = source.ip().to_canonical();

@@ -8,7 +8,7 @@ use crate::lex;
 pub(crate) fn split_host_port(text: &str) -> Option<(&str, Option<u16>)> {
     let text = text.trim_ascii();
     let (host, rest) = if text.starts_with('[') {
-        let (host, rest) = text.split_at(lex::find_any(text.as_bytes(), [b']'])? + 1);
+        let (host, rest) = text.split_at(lex::find_any(text.as_bytes(), *b"]")? + 1);
         literal(host)?;
         (host, rest)
     } else {

@@ -75,7 +75,7 @@ pub(crate) fn find_outside(text: &[u8], wanted: u8) -> Option<usize> {
             + match text[at] {
                 found if found == wanted => return Some(at),
                 b'"' => quoted_string(&text[at..])?,
-                _ => find_any(&text[at..], [b'>'])?,
+                _ => find_any(&text[at..], *b">")?,
             };
     }
 }
@@ -104,7 +104,7 @@ pub(crate) fn quoted_string(text: &[u8]) -> Option<usize> {
 /// Returns whether every quoted string in `text` is closed.
 pub(crate) fn quotes_are_closed(text: &[u8]) -> bool {
     let mut rest = text;
-    while let Some(open) = find_any(rest, [b'"']) {
+    while let Some(open) = find_any(rest, *b"\"") {
         let Some(end) = quoted_string(&rest[open..]) else { return false };
         rest = &rest[open + end..];
     }

@@ -143,7 +143,7 @@ impl Message {
     /// Returns the parameters of the topmost Via, which may otherwise be invalid.
     pub fn via_params(&self) -> Option<Params<'_>> {
         let via = utf8(self.values(Name::Via).next()?)?;
-        Some(Params::new(&via[lex::find_any(via.as_bytes(), [b';'])?..]))
+        Some(Params::new(&via[lex::find_any(via.as_bytes(), *b";")?..]))
     }
 
     /// Iterates over all Vias, the topmost first.

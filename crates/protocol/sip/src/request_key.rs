@@ -23,7 +23,7 @@ impl RequestKeys {
         let from_tag = checked.and_then(|checked| checked.from.tag()).unwrap_or_default();
         let body = &request.bytes()[request.scanned().head.body_at..];
         let header = |name| request.header(name).unwrap_or_default();
-        let mut parts = SmallVec::<[&[u8]; 12]>::new();
+        let mut parts = SmallVec::<&[u8], 12>::new();
         parts.extend([request.method_text().as_bytes(), request.request_uri().as_bytes()]);
         let from = checked.map_or("", |checked| checked.from.uri).as_bytes();
         parts.extend([header(Name::CallId), from_tag.as_bytes(), &number, header(Name::SipIfMatch), from]);

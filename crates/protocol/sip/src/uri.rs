@@ -223,7 +223,7 @@ impl Marks {
 
 fn escapes_are_whole(text: &str) -> bool {
     let mut rest = text.as_bytes();
-    while let Some(at) = lex::find_any(rest, [b'%']) {
+    while let Some(at) = lex::find_any(rest, *b"%") {
         if escape(&rest[at..]).is_none() {
             return false;
         }

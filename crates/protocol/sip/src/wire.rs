@@ -250,7 +250,7 @@ fn header(line: &RawLine, next: usize) -> Option<Line> {
 
 /// Returns the name of a header in any spelling, the end of the name, and the position of the colon.
 fn any_name(line: &[u8]) -> Option<(Name, usize, usize)> {
-    let colon = lex::find_any(line, [b':'])?;
+    let colon = lex::find_any(line, *b":")?;
     let mut text = &line[..colon];
     while let [before @ .., b' ' | b'\t'] = text {
         text = before;
@@ -263,7 +263,7 @@ fn any_name(line: &[u8]) -> Option<(Name, usize, usize)> {
 /// 3261 §8.2.2), and `Edit` does not forward it. A line that begins with white space is not a header: it may continue
 /// the start line.
 fn is_misnamed(line: &[u8]) -> bool {
-    !matches!(line.first(), Some(b' ' | b'\t')) && lex::find_any(line, [b':']).is_some()
+    !matches!(line.first(), Some(b' ' | b'\t')) && lex::find_any(line, *b":").is_some()
 }
 
 fn status_line(line: &[u8], fault: &mut Option<Fault>) -> StartLine {
@@ -285,7 +285,7 @@ fn status_line(line: &[u8], fault: &mut Option<Fault>) -> StartLine {
 /// the Request-URI is an error of the URI.
 fn request_line(line: &[u8], fault: &mut Option<Fault>) -> Result<StartLine, NotSip> {
     let line = &line[..line.trim_ascii_end().len()];
-    let method_end = lex::find_any(line, [b' ']).ok_or(NotSip::NoStartLine)?;
+    let method_end = lex::find_any(line, *b" ").ok_or(NotSip::NoStartLine)?;
     let version_at = line.iter().rposition(|byte| *byte == b' ').ok_or(NotSip::NoStartLine)? + 1;
     let (method, version) = (&line[..method_end], &line[version_at..]);
     if !version.get(..4).is_some_and(|name| name.eq_ignore_ascii_case(b"SIP/")) {

@@ -329,7 +329,7 @@ fn batches(mut people: Vec<PersonChange>, actor: &AuditEntry) -> Vec<Vec<u8>> {
     // A command copies the parts of the indexes that it changes, so its people should be neighbours by department as well as by their
     // lines. Only new people can be stored in any order.
     let added = people.chunk_by_mut(|(one, _), (next, _)| one.revision == 0 && next.revision == 0);
-    for part in added.flat_map(|people| people.chunks_exact_mut(SORTED_TOGETHER)) {
+    for part in added.flat_map(|people| people.as_chunks_mut::<SORTED_TOGETHER>().0) {
         part.sort_by_cached_key(|(person, _)| (person.department.clone(), person.name.clone()));
     }
     let mut people = people.into_iter().peekable();

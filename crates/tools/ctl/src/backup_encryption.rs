@@ -2,6 +2,11 @@
 //!
 //! No error repeats a key, because a private key may stand where a public key is expected.
 
+#![expect(
+    deprecated,
+    reason = "`age` prefers its post-quantum keys, but the released commands take X25519 keys"
+)]
+
 use std::io::{self, BufReader, BufWriter, Cursor, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;

@@ -15,7 +15,7 @@ pub fn read(text: &str) -> Result<List, String> {
     if text.trim_start().starts_with('{') {
         return serde_json::from_str(text).map_err(|error| format!("the JSON is not understood: {error}"));
     }
-    let tables = [b',', b';', b'\t', b'|'].into_iter().filter_map(|delimiter| table(text, delimiter));
+    let tables = b",;\t|".iter().filter_map(|&delimiter| table(text, delimiter));
     // With a wrong delimiter the head has one cell.
     match tables.max_by_key(|(columns, _)| *columns) {
         Some((_, list)) => list,

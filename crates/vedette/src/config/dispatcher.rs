@@ -348,15 +348,14 @@ impl Dispatcher {
 /// Adds the usual port to a collector without one.
 fn checked_hep(mut hep: HepSettings) -> anyhow::Result<HepSettings> {
     let typed = hep.collector.trim().trim_start_matches("udp://").trim_start_matches("udp:");
-    let with_port = Some(if typed.ends_with(']') || !typed.contains(':') {
-        format!("{typed}:9060")
-    } else {
-        typed.to_owned()
-    })
-    .filter(|_| !typed.contains('/') && (typed.starts_with('[') || typed.matches(':').count() < 2));
-    hep.collector = with_port.filter(|address| placement::host_port::is_valid(address)).with_context(|| {
-        format!("`dispatcher.hep.collector` is {typed:?}: write the host and the UDP port of the collector, such as homer.example.com:9060")
-    })?;
+    let with_port =
+        if typed.ends_with(']') || !typed.contains(':') { format!("{typed}:9060") } else { typed.to_owned() };
+    let is_one_address = !typed.contains('/') && (typed.starts_with('[') || typed.matches(':').count() < 2);
+    anyhow::ensure!(
+        is_one_address && placement::host_port::is_valid(&with_port),
+        "`dispatcher.hep.collector` is {typed:?}: write the host and the UDP port of the collector, such as homer.example.com:9060"
+    );
+    hep.collector = with_port;
     Ok(hep)
 }
 

@@ -187,7 +187,7 @@ impl PbxSide {
             self.moved_dialogs.record_response(branch.key, response);
         }
         if !self.answers_instead(branch.key, response, cx) {
-            let status = Some(480).filter(|_| is_direct && matches!(response.status(), Some(430 | 503)));
+            let status = (is_direct && matches!(response.status(), Some(430 | 503))).then_some(480);
             // A proxy would take the Retry-After of one phone for that of this dispatcher, and stop the calls of all phones.
             let is_503_for_proxy = status.or(response.status()) == Some(503)
                 && cx.presence.forwarder.is_trusted(branch.back.remote.ip());

@@ -481,7 +481,7 @@ impl PbxSide {
     }
 
     fn perform_failover(&mut self, at: usize, cx: &mut Context) {
-        let mut refused = SmallVec::<[Arc<Relayed>; 1]>::new();
+        let mut refused = SmallVec::<Arc<Relayed>, 1>::new();
         while let Some(output) = self.upstreams[at].failover.poll_output() {
             match output {
                 FailoverOutput::Send { key, target, attempt, request } => {

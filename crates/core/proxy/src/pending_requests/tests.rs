@@ -811,7 +811,7 @@ fn request() -> Bytes {
 }
 
 fn order() -> Order {
-    Order::from_slice(&[ManagerId(3), ManagerId(1), ManagerId(2)])
+    Order::from([ManagerId(3), ManagerId(1), ManagerId(2)])
 }
 
 fn admit(pending: &mut PendingRequests, key: Key, healths: &ManagerHealths, now: Instant) {

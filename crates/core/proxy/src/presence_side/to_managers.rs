@@ -208,7 +208,7 @@ impl PresenceSide {
         let managers = self.healths(now);
         let result = change(&mut self.pending, &managers);
         self.pending.send_queued(&managers, now);
-        let mut refused = SmallVec::<[_; 1]>::new();
+        let mut refused = SmallVec::<_, 1>::new();
         while let Some(output) = self.pending.poll_output() {
             match output {
                 RequestAction::Send { key, manager, request, retry } => {

@@ -40,9 +40,9 @@ type AccountHash = u64;
 
 struct Attempt {
     /// A request may have several digests, and the upstream may check any of them.
-    accounts: SmallVec<[AccountHash; 1]>,
+    accounts: SmallVec<AccountHash, 1>,
     /// The accounts for which the phone is not exempt.
-    counted: SmallVec<[AccountHash; 1]>,
+    counted: SmallVec<AccountHash, 1>,
     phone: SocketAddr,
 }
 
@@ -188,8 +188,8 @@ pub(crate) fn refuses_password(response: &Message) -> bool {
 }
 
 /// Returns the accounts in the digests of a request. All digests that cannot be parsed, or are ambiguous, count as one account.
-fn accounts_of(request: &Message, upstream: usize, local: &LocalAddresses) -> SmallVec<[AccountHash; 1]> {
-    let mut accounts = SmallVec::<[AccountHash; 1]>::new();
+fn accounts_of(request: &Message, upstream: usize, local: &LocalAddresses) -> SmallVec<AccountHash, 1> {
+    let mut accounts = SmallVec::<AccountHash, 1>::new();
     for line in digests(request) {
         let names =
             line.windows(b"username".len()).filter(|word| word.eq_ignore_ascii_case(b"username")).count();

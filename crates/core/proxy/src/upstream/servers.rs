@@ -30,7 +30,7 @@ pub struct Server {
 }
 
 /// The servers for one request, best first.
-pub type Targets = SmallVec<[ServerAddress; 4]>;
+pub type Targets = SmallVec<ServerAddress, 4>;
 
 impl Server {
     /// Returns a server without SRV record.

@@ -54,7 +54,7 @@ pub struct Upstreams {
 }
 
 /// The positions of some upstreams. Several may have the same server.
-pub type Positions = SmallVec<[usize; 2]>;
+pub type Positions = SmallVec<usize, 2>;
 
 /// The parameter of a Record-Route with a domain of the dialog's upstream. Within a dialog From may have any host.
 const DOMAIN: &str = "domain";

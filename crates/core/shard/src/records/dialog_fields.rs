@@ -23,7 +23,7 @@ pub struct DialogFields<'a> {
     /// The account of the watcher.
     pub watcher: &'a str,
     pub shared: SharedValues<'a>,
-    pub route_set: SmallVec<[&'a str; 4]>,
+    pub route_set: SmallVec<&'a str, 4>,
     /// The presentities of a list, separated by spaces. From level 2 on.
     pub entries: &'a str,
 }

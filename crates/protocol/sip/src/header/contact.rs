@@ -8,7 +8,7 @@ use super::name_addr::NameAddr;
 pub enum Contacts<'a> {
     Star,
     /// In the order of the message; empty if it has none.
-    List(SmallVec<[NameAddr<'a>; 1]>),
+    List(SmallVec<NameAddr<'a>, 1>),
 }
 
 impl<'a> Contacts<'a> {

@@ -15,8 +15,7 @@ impl<'a> Event<'a> {
     /// Parses exactly one package. A list is refused, because no response could apply to all of them.
     pub fn parse(value: &'a [u8]) -> Option<Event<'a>> {
         let value = std::str::from_utf8(value).ok()?;
-        let (package, params) =
-            value.split_at(lex::find_any(value.as_bytes(), [b';']).unwrap_or(value.len()));
+        let (package, params) = value.split_at(lex::find_any(value.as_bytes(), *b";").unwrap_or(value.len()));
         let (package, params) = (package.trim_ascii(), Params::new(params));
         let one = lex::find_outside(params.as_str().as_bytes(), b',').is_none();
         (one && lex::is_token(package.as_bytes())).then(|| Event {

@@ -43,7 +43,7 @@ impl<'a> NameAddr<'a> {
 
     fn bracketed(rest: &'a [u8]) -> Option<NameAddr<'a>> {
         let inside = rest.strip_prefix(b"<")?;
-        let close = lex::find_any(inside, [b'>'])?;
+        let close = lex::find_any(inside, *b">")?;
         NameAddr::new(&inside[..close], &inside[close + 1..])
     }
 

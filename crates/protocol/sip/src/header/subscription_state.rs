@@ -21,7 +21,7 @@ pub enum Substate {
 impl SubscriptionState {
     pub fn parse(value: &[u8]) -> Option<SubscriptionState> {
         let value = std::str::from_utf8(value).ok()?;
-        let (state, params) = value.split_at(lex::find_any(value.as_bytes(), [b';']).unwrap_or(value.len()));
+        let (state, params) = value.split_at(lex::find_any(value.as_bytes(), *b";").unwrap_or(value.len()));
         let state = state.trim_ascii();
         lex::is_token(state.as_bytes()).then(|| SubscriptionState {
             state: Substate::parse(state),

@@ -24,7 +24,7 @@ impl<'a> Via<'a> {
     /// Parses one value. White space is allowed around every separator (RFC 4475 §3.1.1.1).
     pub fn parse(value: &'a [u8]) -> Option<Via<'a>> {
         let (transport, rest) = split_transport(std::str::from_utf8(value).ok()?)?;
-        let (sent_by, params) = rest.split_at(lex::find_any(rest.as_bytes(), [b';']).unwrap_or(rest.len()));
+        let (sent_by, params) = rest.split_at(lex::find_any(rest.as_bytes(), *b";").unwrap_or(rest.len()));
         let (host, port) = host::split_host_port(sent_by)?;
         if !lex::is_token(transport.as_bytes()) || !lex::quotes_are_closed(params.as_bytes()) {
             return None;

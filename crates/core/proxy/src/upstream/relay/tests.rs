@@ -151,7 +151,7 @@ fn the_server_that_recorded_its_route_comes_first() {
         address: SocketAddr::from(([203, 0, 113, last], 5060)),
     };
     let preferred = |text: &str| {
-        let mut targets = Targets::from_slice(&[server(3), server(2), server(1)]);
+        let mut targets = Targets::from([server(3), server(2), server(1)]);
         prefer(&mut targets, &parse(text.to_owned().into()), &forwarder(), &local());
         targets.iter().map(|target| target.address.ip().to_string()).collect::<Vec<_>>()
     };
