@@ -33,7 +33,7 @@ jobs:
     runs-on: ubuntu-24.04
     # The PBXs and softphones are Debian's, and their scenarios create namespaces.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init --shm-size 2g
     timeout-minutes: 240
     env:
@@ -54,7 +54,7 @@ jobs:
           path: |
             ${{ env.CI_CACHE }}
             /usr/local/cargo/registry
-          key: full-${{ matrix.name }}-1.95-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.ci/install', '.ci/build.sh', '.ci/full') }}
+          key: full-${{ matrix.name }}-1.100-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.ci/install', '.ci/build.sh', '.ci/full') }}
       - name: Install Python's venv, for .ci/install
         if: matrix.name == 'neighbours'
         run: |
@@ -84,7 +84,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     env:
-      RUSTUP_TOOLCHAIN: "1.95"
+      RUSTUP_TOOLCHAIN: "1.100"
     steps:
       - uses: actions/checkout@v5
         with:
@@ -119,7 +119,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     env:
-      RUSTUP_TOOLCHAIN: "1.95"
+      RUSTUP_TOOLCHAIN: "1.100"
     steps:
       - uses: actions/checkout@v5
         with:

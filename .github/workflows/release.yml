@@ -36,7 +36,7 @@ jobs:
     needs: version
     runs-on: ubuntu-24.04
     # The binary needs the glibc that it was built with, or a newer one. The runner's own is too new for Debian 12.
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     timeout-minutes: 180
     steps:
       - uses: actions/checkout@v5
@@ -68,7 +68,7 @@ jobs:
       contents: write
     env:
       # The toolchain of the binary: the notices name its standard library.
-      RUSTUP_TOOLCHAIN: "1.95"
+      RUSTUP_TOOLCHAIN: "1.100"
       BIN: ${{ github.workspace }}/target/vedette
     steps:
       - uses: actions/checkout@v5
