@@ -12,8 +12,8 @@ dispatcher. The page with SIP.js also publishes, and alice watches bob. Exits wi
   BIN=FILE  the vedette binary [built by cargo build --release]
   KEEP=1    keep the folder with configurations and logs
 
-Needs chromium, npm (for JsSIP, SIP.js and esbuild in a temporary folder), and certutil (libnss3-tools) to add a temporary
-CA to the browser.
+Needs chromium, Node.js 26 with npm (for JsSIP, SIP.js and esbuild in a temporary folder), and certutil (libnss3-tools) to add
+a temporary CA to the browser.
 USAGE
 }
 
