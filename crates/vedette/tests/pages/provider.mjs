@@ -2,15 +2,15 @@
 //
 //     node provider.mjs FOLDER-WITH-NODE_MODULES REDIRECT-URI
 //
-// Prints its issuer. For a browser 127.0.0.2 is another site than 127.0.0.1, so the rules of SameSite apply.
-import { createPrivateKey, generateKeyPairSync } from "node:crypto";
+// Needs Node.js 26. Prints its issuer. For a browser 127.0.0.2 is another site than 127.0.0.1, so the rules of SameSite apply.
+import { generateKeyPairSync } from "node:crypto";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import { createRequire } from "node:module";
 import { resolve } from "node:path";
 
 const [folder, redirect] = process.argv.slice(2);
-const { default: Provider } = await import(createRequire(resolve(folder, "any.js")).resolve("oidc-provider"));
+const { default: Provider } = createRequire(resolve(folder, "any.js"))("oidc-provider");
 const accounts = {
   anna: { email: "Anna@mail.test", email_verified: true },
   unverified: { email: "anna@mail.test", email_verified: false },
@@ -18,15 +18,14 @@ const accounts = {
   bert: {},
 };
 
-// By way of PEM: Node 20 deadlocks if it collects the job that has generated a key while it exports that key.
-const { privateKey } = generateKeyPairSync("rsa", { modulusLength: 2048, privateKeyEncoding: { type: "pkcs8", format: "pem" } });
+const { privateKey } = generateKeyPairSync("rsa", { modulusLength: 2048, privateKeyEncoding: { format: "jwk" } });
 
 const server = createServer().listen(0, "127.0.0.2");
 await once(server, "listening");
 const issuer = `http://127.0.0.2:${server.address().port}`;
 const provider = new Provider(issuer, {
   clients: [{ client_id: "vedette", client_secret: "a s+cret/of:ours", redirect_uris: [redirect] }],
-  jwks: { keys: [createPrivateKey(privateKey).export({ format: "jwk" })] },
+  jwks: { keys: [privateKey] },
   claims: { email: ["email", "email_verified"] },
   pkce: { required: () => true },
   // The built-in pages load a font from the internet.
