@@ -8,7 +8,7 @@ Usage: scripts/clients/run.sh BINARY
 Starts `vedette up`, generates a Python and a TypeScript client from its OpenAPI description, checks the types of a program for
 each, and runs both programs: they write and read people, call rules and calendars. Generated code stays in a temporary folder.
 
-Needs curl, Node.js and the generators, which `.ci/install clients` provides. Exit status: 0 passed, 1 failed, 2 wrong usage.
+Needs curl, Node.js 26 and the generators, which `.ci/install clients` provides. Exit status: 0 passed, 1 failed, 2 wrong usage.
 USAGE
 }
 
@@ -60,8 +60,9 @@ check_python() {
 check_typescript() {
   ln -s "$tools/node/node_modules" .
   node_modules/.bin/openapi-typescript openapi.json --output vedette.d.mts
-  node_modules/.bin/tsc --strict --skipLibCheck --target es2022 --module nodenext program.mts
-  node program.mjs "$api" "$token"
+  # Not .bin/tsc, which may belong to the generator's TypeScript 5.
+  node_modules/typescript-7/bin/tsc --noEmit --strict --erasableSyntaxOnly --skipLibCheck --module nodenext program.mts
+  node program.mts "$api" "$token"
 }
 
 finish() {
