@@ -75,6 +75,8 @@ fn checksum(content: &[u8]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -93,7 +95,7 @@ mod tests {
             flipped[at] ^= 1;
             for damaged in [flipped, whole[..at].to_vec()] {
                 fs::write(&path, damaged).unwrap();
-                assert!(matches!(read(&path), Err(FileError::Damaged { .. })), "{at}");
+                assert_matches!(read(&path), Err(FileError::Damaged { .. }), "{at}");
             }
         }
     }

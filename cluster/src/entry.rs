@@ -125,6 +125,8 @@ fn submitted(item: LogItem) -> Submitted {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -162,8 +164,8 @@ mod tests {
             decode(1, 1, entry.encode_to_vec().into()).unwrap_err().reason
         };
 
-        assert!(matches!(refused(u32::MAX), Reason::TooLong(u32::MAX)));
-        assert!(matches!(refused(3999), Reason::Block(_)));
+        assert_matches!(refused(u32::MAX), Reason::TooLong(u32::MAX));
+        assert_matches!(refused(3999), Reason::Block(_));
     }
 
     #[test]

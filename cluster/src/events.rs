@@ -151,6 +151,8 @@ pub(crate) fn first_state() -> (SplitReply, oneshot::Receiver<FirstState>) {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[tokio::test]
@@ -165,7 +167,7 @@ mod tests {
         events.buffer_during(send).await;
 
         for sent in 0..3 {
-            assert!(matches!(events.next().await, Some(GroupEvent::Lost { ticket }) if ticket == sent));
+            assert_matches!(events.next().await, Some(GroupEvent::Lost { ticket }) if ticket == sent);
         }
     }
 }

@@ -75,7 +75,7 @@ impl UnmetCondition {
 fn names(line: &HeaderValue, entity_tag: &str) -> bool {
     let mut tags = line.to_str().unwrap_or_default().split(',').map(str::trim);
     // Proxies that compress responses mark the entity-tag as weak.
-    tags.any(|tag| tag == "*" || tag.strip_prefix("W/").unwrap_or(tag) == entity_tag)
+    tags.any(|tag| tag == "*" || tag.trim_prefix("W/") == entity_tag)
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! One gate and safe writes: addresses, tenants, passwords, refusals, deadlines and repeats, by SIP and by the API.
 
+use std::assert_matches;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -641,7 +642,7 @@ fn a_late_copy_of_a_stored_write_is_reported_as_stored() {
     set_status(&mut server, Status::Away, write.clone());
     server.advance(4_000);
 
-    assert!(matches!(set_status(&mut server, Status::Away, write), Some(ApiReply::Done(_))));
+    assert_matches!(set_status(&mut server, Status::Away, write), Some(ApiReply::Done(_)));
 }
 
 #[test]

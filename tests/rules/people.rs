@@ -1,5 +1,7 @@
 //! The catalogue as phones meet it: accounts, names, the lists of departments, tenants and erasures.
 
+use std::assert_matches;
+
 use catalogue::Editor;
 use document_kinds::DocumentKind;
 use placement::PresentityKey;
@@ -153,9 +155,7 @@ fn a_forbidden_target_is_refused_and_an_earlier_forward_to_it_has_no_effect() {
     );
     server.store("bob@lab.test", "call-rules", &forward("0033123456"));
 
-    assert!(
-        matches!(server.reply.take(), Some(ApiReply::Denied(reason)) if reason.to_string().contains("0033123456"))
-    );
+    assert_matches!(server.reply.take(), Some(ApiReply::Denied(reason)) if reason.to_string().contains("0033123456"));
     let decided = server.ask(ApiRequest::Decide { called: key("anna"), caller: "+4930123".into() });
     assert_eq!(
         decided,
@@ -239,7 +239,7 @@ fn set(server: &mut Server, fields: PersonFields) -> Vec<Message> {
 pub fn change(server: &mut Server, kind: Kind) -> Vec<Message> {
     let request = ApiRequest::ChangeCatalogue(ChangeCatalogue::one(&Write::internal(), kind, None));
     let sent = server.handle(Input::Api(ApiTicket(1), request));
-    assert!(matches!(server.reply.take(), Some(ApiReply::CatalogueAt(_))));
+    assert_matches!(server.reply.take(), Some(ApiReply::CatalogueAt(_)));
     let mut notifies = server.accept(sent);
     for _ in 0..10 {
         let sent = server.advance(100);

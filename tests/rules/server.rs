@@ -1,6 +1,7 @@
 //! The server under test: the proxy core and the presence agent of one manager, with a log that commits at once and a billing
 //! system with an account for every user. Time advances only with [`Server::advance`].
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::ops::{Deref, DerefMut};
@@ -215,7 +216,7 @@ impl Server {
     /// Passes a request of the phone to the server. Returns the tag of the response and all NOTIFYs that follow.
     pub fn exchange(&mut self, request: &str) -> (String, Vec<Message>) {
         let sent = self.receive(&udp(PHONE), request);
-        assert!(matches!(sent[0].status(), Some(200..300)), "{sent:?}");
+        assert_matches!(sent[0].status(), Some(200..300), "{sent:?}");
         (to_tag(&sent[0]), self.accept(sent))
     }
 

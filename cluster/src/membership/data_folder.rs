@@ -250,6 +250,8 @@ pub fn fresh_id() -> NodeId {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use placement::{ClusterId, SlotTable, Topology};
 
@@ -307,7 +309,7 @@ mod tests {
 
             let seen = open(folder.path(), "a", NodeId(7));
 
-            assert!(matches!(seen, Err(IdentityError::File(FileError::Damaged { .. }))), "{text:?}");
+            assert_matches!(seen, Err(IdentityError::File(FileError::Damaged { .. })), "{text:?}");
         }
     }
 
@@ -318,7 +320,7 @@ mod tests {
 
         let seen = open(folder.path(), "a", NodeId(7));
 
-        assert!(matches!(seen, Err(IdentityError::File(FileError::Damaged { .. }))), "{seen:?}");
+        assert_matches!(seen, Err(IdentityError::File(FileError::Damaged { .. })));
     }
 
     #[test]

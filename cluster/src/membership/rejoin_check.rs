@@ -252,6 +252,8 @@ fn founder_action(me: &NodeInfo, initial: &Topology, answers: &[Answer], phase: 
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::membership::bootstrap::BootstrapAction;
     use crate::membership::bootstrap::tests::{
@@ -521,10 +523,7 @@ mod tests {
             &declared(),
             &[answer_of(&with(&b, &serving)), old[1].clone()],
         );
-        assert!(
-            matches!(joining, BootstrapAction::Join { cluster, .. } if cluster == serving.cluster),
-            "{joining:?}"
-        );
+        assert_matches!(joining, BootstrapAction::Join { cluster, .. } if cluster == serving.cluster);
     }
 
     #[test]
@@ -535,7 +534,7 @@ mod tests {
         let alone = at_start("a", 7, &initial, &[no_answer("b"), no_answer("c")]);
         let two = at_start("a", 7, &initial, &[answer_of(&with(&b, &initial)), no_answer("c")]);
 
-        assert!(matches!(alone, RejoinAction::Wait(WaitReason::NoAnswer(_))), "{alone:?}");
+        assert_matches!(alone, RejoinAction::Wait(WaitReason::NoAnswer(_)));
         assert_eq!(two, RejoinAction::Continue);
     }
 
@@ -547,7 +546,7 @@ mod tests {
 
         assert_eq!(at_start("a", 7, &initial, &wiped), RejoinAction::StartOver(ClusterId(1)));
         let one_left = [answer_of(&node("b", 30)), no_answer("c")];
-        assert!(matches!(at_start("a", 7, &initial, &one_left), RejoinAction::Wait(_)));
+        assert_matches!(at_start("a", 7, &initial, &one_left), RejoinAction::Wait(_));
     }
 
     #[test]

@@ -72,6 +72,8 @@ pub fn check<'a>(
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::membership::bootstrap::tests::{answer_of, declared, initial, node, with};
     use crate::membership::bootstrap::{self, BootstrapAction, StartRefusal};
@@ -99,7 +101,7 @@ mod tests {
         for other in [member(2), with(&member(2), &cluster_at(2))] {
             let action = bootstrap::decide(&me, &declared(), &[answer_of(&other)]);
 
-            assert!(matches!(action, BootstrapAction::Refuse(StartRefusal::OldMember(_))), "{action:?}");
+            assert_matches!(action, BootstrapAction::Refuse(StartRefusal::OldMember(_)));
         }
     }
 

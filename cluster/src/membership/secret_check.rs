@@ -29,6 +29,8 @@ pub fn check(me: &NodeInfo, answers: &[Answer]) -> Result<Option<WaitReason>, St
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::membership::bootstrap::tests::{answer_of, bootstrapped, initial, no_answer, node, with};
 
@@ -59,7 +61,7 @@ mod tests {
         let (a, b) = (having(node("a", 7), &[OLD]), answer_of(&having(node("b", 3), &[OLD])));
         let wrong = answer_of(&having(node("c", 9), &[NEW]));
 
-        assert!(matches!(check(&a, &[no_answer("b"), wrong.clone()]), Ok(Some(WaitReason::OtherSecret(_)))));
+        assert_matches!(check(&a, &[no_answer("b"), wrong.clone()]), Ok(Some(WaitReason::OtherSecret(_))));
         assert_eq!(check(&a, &[b, wrong]), Ok(None));
     }
 

@@ -305,6 +305,8 @@ impl Majority {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[tokio::test]
@@ -315,7 +317,7 @@ mod tests {
 
         let watched = watch_tasks(vec![&mut tasks], &mut stopped, std::future::pending::<()>()).await;
 
-        assert!(matches!(&watched, Watched::Ended(reason) if reason.contains("on purpose")), "{watched:?}");
+        assert_matches!(&watched, Watched::Ended(reason) if reason.contains("on purpose"));
     }
 
     #[tokio::test]

@@ -1,5 +1,6 @@
 //! Tests of the log on a disk with another content than was written.
 
+use std::assert_matches;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -45,7 +46,7 @@ async fn a_damaged_record_is_refused_at_the_start() {
 
     let refused = open(folder.path(), Mark::default()).err().unwrap();
 
-    assert!(matches!(refused, BadLog::Damaged { .. }), "{refused}");
+    assert_matches!(refused, BadLog::Damaged { .. }, "{refused}");
     assert!(refused.to_string().contains("record 20"), "{refused}");
 }
 
@@ -57,7 +58,7 @@ async fn a_missing_record_is_refused_at_the_start() {
 
     let refused = open(folder.path(), Mark::default()).err().unwrap();
 
-    assert!(matches!(refused, BadLog::Gap { wanted: 20, index: 21, .. }), "{refused}");
+    assert_matches!(refused, BadLog::Gap { wanted: 20, index: 21, .. }, "{refused}");
 }
 
 #[tokio::test]
@@ -73,9 +74,9 @@ async fn a_log_or_a_vote_behind_its_mark_is_refused_at_the_start() {
     let vote_ = Some(Vote::new_committed(3, 1));
     let stale_vote = open(folder.path(), Mark { last: Some(id(50)), vote: vote_ }).err().unwrap();
 
-    assert!(matches!(short, BadLog::Short { .. }), "{short}");
-    assert!(matches!(stale, BadLog::Stale { .. }), "{stale}");
-    assert!(matches!(stale_vote, BadLog::StaleVote { .. }), "{stale_vote}");
+    assert_matches!(short, BadLog::Short { .. }, "{short}");
+    assert_matches!(stale, BadLog::Stale { .. }, "{stale}");
+    assert_matches!(stale_vote, BadLog::StaleVote { .. }, "{stale_vote}");
     assert!(open(folder.path(), Mark { last: Some(id(50)), vote }).is_ok());
 }
 
@@ -96,7 +97,7 @@ async fn a_record_that_was_overwritten_and_is_back_is_refused_at_the_start() {
         change(folder.path(), |_| Write::Put(key, before));
 
         let refused = open(folder.path(), Mark::default()).err().unwrap();
-        assert!(matches!(refused, BadLog::Unlinked { .. }), "{refused}");
+        assert_matches!(refused, BadLog::Unlinked { .. }, "{refused}");
     }
 }
 

@@ -31,6 +31,8 @@ fn path(data: &Path) -> PathBuf {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use placement::{ClusterId, SlotTable};
 
     use super::*;
@@ -45,6 +47,6 @@ mod tests {
 
         assert_eq!(read(data.path()).unwrap(), Some(topology));
         std::fs::write(data.path().join("directory"), "nonsense and more").unwrap();
-        assert!(matches!(read(data.path()), Err(FileError::Damaged { .. })));
+        assert_matches!(read(data.path()), Err(FileError::Damaged { .. }));
     }
 }

@@ -276,6 +276,8 @@ fn read_members(members: Vec<v1::DirectoryMember>) -> BTreeMap<NodeId, Member> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -325,11 +327,11 @@ mod tests {
         // Field 99 of a later build.
         let unknown = Bytes::from_static(&[0x9a, 0x06, 0x00]);
 
-        assert!(matches!(read_change(unknown), Err(BadRecord::UnknownKind)));
-        assert!(matches!(read_change(Bytes::from_static(&[0xff])), Err(BadRecord::Bytes(_))));
+        assert_matches!(read_change(unknown), Err(BadRecord::UnknownKind));
+        assert_matches!(read_change(Bytes::from_static(&[0xff])), Err(BadRecord::Bytes(_)));
         let short = v1::Born { cluster: 7, slots: vec![1; 1023], members: vec![], is_held: false };
         let short = v1::DirectoryChange { kind: Some(Kind::Born(short)) }.encode_to_vec();
-        assert!(matches!(read_change(short.into()), Err(BadRecord::Part("the slot table"))));
+        assert_matches!(read_change(short.into()), Err(BadRecord::Part("the slot table")));
     }
 
     fn founders() -> BTreeMap<NodeId, Member> {

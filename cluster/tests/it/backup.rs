@@ -1,7 +1,6 @@
 //! Backup of a running cluster, and a restore as a new one.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use cluster::{
@@ -126,6 +125,6 @@ fn a_node_takes_one_backup_at_a_time() {
     until("room for another one", || cluster.backup(0, 0).is_ok());
 }
 
-fn unchanged(lost: LostGroup, _: &GroupStart<'_>) -> Result<SnapshotChunks, Infallible> {
+fn unchanged(lost: LostGroup, _: &GroupStart<'_>) -> Result<SnapshotChunks, !> {
     Ok(Box::new(lost.chunks.into_iter()))
 }

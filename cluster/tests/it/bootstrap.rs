@@ -1,5 +1,6 @@
 //! Empty nodes found a cluster.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 use cluster::{DeclaredMember, StartError};
@@ -72,7 +73,7 @@ fn members_with_different_lists_are_refused() {
 
     let refused = stranger.try_run(1).expect_err("the lists differ");
 
-    assert!(matches!(refused, StartError::Refused(_)), "{refused}");
+    assert_matches!(refused, StartError::Refused(_), "{refused}");
     assert!(refused.to_string().starts_with("manager-1 was configured with other members"), "{refused}");
 }
 
@@ -113,7 +114,7 @@ fn a_folder_of_another_name_is_refused() {
 
     let refused = cluster.begin(0).expect_err("the mismatch is seen");
 
-    assert!(matches!(refused, StartError::Identity(_)), "{refused}");
+    assert_matches!(refused, StartError::Identity(_), "{refused}");
     assert!(refused.to_string().ends_with("belongs to manager-1, this is manager-9"), "{refused}");
 }
 
@@ -141,7 +142,7 @@ fn an_invalid_configuration_is_refused_before_anything_is_written() {
 
     let refused = cluster.begin(0).expect_err("the name is there twice");
 
-    assert!(matches!(refused, StartError::Config(_)), "{refused}");
+    assert_matches!(refused, StartError::Config(_), "{refused}");
     assert!(!cluster.config(0).data.exists());
     assert_eq!(
         cluster.config(0).declared.members[1],

@@ -381,6 +381,8 @@ impl fmt::Debug for Secret {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn key(user: &str) -> PresentityKey {
@@ -445,10 +447,10 @@ mod tests {
     fn invalid_accounts_are_refused() {
         let refusal = |pairs: &[(&str, &str)]| Accounts::from_pairs(pairs.iter().copied()).unwrap_err();
 
-        assert!(matches!(refusal(&[("sip:alice@not a domain", "pw")]), BadAccount::Uri(_)));
-        assert!(matches!(refusal(&[("sip:alice@lab.test", "")]), BadAccount::EmptyPassword(_)));
+        assert_matches!(refusal(&[("sip:alice@not a domain", "pw")]), BadAccount::Uri(_));
+        assert_matches!(refusal(&[("sip:alice@lab.test", "")]), BadAccount::EmptyPassword(_));
         let twice = [("sip:alice@lab.test", "a"), ("sips:alice@LAB.test", "b")];
-        assert!(matches!(refusal(&twice), BadAccount::Twice(_)));
+        assert_matches!(refusal(&twice), BadAccount::Twice(_));
     }
 
     #[test]

@@ -321,6 +321,8 @@ fn hash(account: &PresentityKey) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use proto::v1::{AuthoriseRequest, AuthoriseResponse, Decision, Digest, Proof};
 
     use super::*;
@@ -389,11 +391,11 @@ mod tests {
         for decision in [Decision::Allow, Decision::Deny] {
             cache.put(&request("bob", "n1"), &answer(decision, "", 60), Instant(0));
 
-            assert!(matches!(cache.find(&request("bob", "n1"), Instant(1)), Some(Found::Fresh(..))));
+            assert_matches!(cache.find(&request("bob", "n1"), Instant(1)), Some(Found::Fresh(..)));
             assert_eq!(cache.find(&request("bob", "n2"), Instant(1)), None);
         }
 
-        assert!(matches!(cache.find(&request("alice", "n2"), Instant(1)), Some(Found::Fresh(..))));
+        assert_matches!(cache.find(&request("alice", "n2"), Instant(1)), Some(Found::Fresh(..)));
     }
 
     #[test]
@@ -431,7 +433,7 @@ mod tests {
         cache.forget(&PresentityKey::of("sip:alice@lab.test").unwrap());
 
         assert_eq!(cache.find(&request("alice", "n"), Instant(1)), None);
-        assert!(matches!(cache.find(&request("bob", "n"), Instant(1)), Some(Found::Fresh(..))));
+        assert_matches!(cache.find(&request("bob", "n"), Instant(1)), Some(Found::Fresh(..)));
     }
 
     #[test]
@@ -457,7 +459,7 @@ mod tests {
 
         assert_eq!(cache.find(&alice, Instant(1)), Some(Found::Stale(verify_at(1))));
         cache.put(&alice, &verify(), Instant(2));
-        assert!(matches!(cache.find(&alice, Instant(3)), Some(Found::Fresh(..))));
+        assert_matches!(cache.find(&alice, Instant(3)), Some(Found::Fresh(..)));
     }
 
     #[test]
@@ -471,7 +473,7 @@ mod tests {
         let left = Duration::from_secs(59);
         assert_eq!(cache.find(&alice, Instant(1_000)), Some(Found::Unconfirmed(verify(), left)));
         cache.put(&alice, &verify(), Instant(1_000));
-        assert!(matches!(cache.find(&alice, Instant(1_001)), Some(Found::Fresh(..))));
+        assert_matches!(cache.find(&alice, Instant(1_001)), Some(Found::Fresh(..)));
     }
 
     #[test]
@@ -529,11 +531,11 @@ mod tests {
         let subscribe = alice(|message| message.records_grant = true);
         let refresh = subscribe.refresh("").unwrap();
         cache.put(&subscribe, &answer(Decision::Deny, &"ab".repeat(16), 60), Instant(0));
-        assert!(matches!(cache.find(&refresh, Instant(1)), Some(Found::Stale(answer)) if !answer.is_grant()));
+        assert_matches!(cache.find(&refresh, Instant(1)), Some(Found::Stale(answer)) if !answer.is_grant());
 
         cache.put(&subscribe, &verify(), Instant(1));
 
-        assert!(matches!(cache.find(&refresh, Instant(2)), Some(Found::Stale(answer)) if answer.is_grant()));
+        assert_matches!(cache.find(&refresh, Instant(2)), Some(Found::Stale(answer)) if answer.is_grant());
     }
 
     #[test]
@@ -581,7 +583,7 @@ mod tests {
 
         cache.note_gap();
         cache.note_loss();
-        assert!(matches!(cache.find(&carol, Instant(1)), Some(Found::Stale(_))));
+        assert_matches!(cache.find(&carol, Instant(1)), Some(Found::Stale(_)));
         cache.expire_all();
 
         assert_eq!(cache.find(&carol, Instant(1)), None);
@@ -622,8 +624,8 @@ mod tests {
         cache.forget(&PresentityKey::of("sip:bob@lab.test").unwrap());
 
         assert_eq!(cache.find(&bob, Instant(1)), Some(Found::Stale(verify_at(1))));
-        assert!(matches!(cache.find(&carol, Instant(1)), Some(Found::Fresh(..))));
+        assert_matches!(cache.find(&carol, Instant(1)), Some(Found::Fresh(..)));
         cache.put(&bob, &verify(), Instant(1));
-        assert!(matches!(cache.find(&bob, Instant(2)), Some(Found::Fresh(..))));
+        assert_matches!(cache.find(&bob, Instant(2)), Some(Found::Fresh(..)));
     }
 }

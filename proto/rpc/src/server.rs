@@ -1,6 +1,5 @@
 //! Serves the operations of one service. The build writes the service's trait, and its [`Methods`].
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
@@ -84,10 +83,10 @@ where
     B: HttpBody<Data = Bytes, Error: Into<StdError>> + Send + 'static,
 {
     type Response = http::Response<Body>;
-    type Error = Infallible;
-    type Future = BoxFuture<'static, Result<Self::Response, Infallible>>;
+    type Error = !;
+    type Future = BoxFuture<'static, Result<Self::Response, !>>;
 
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), !>> {
         Poll::Ready(Ok(()))
     }
 
@@ -110,7 +109,7 @@ fn serve(
     handler: Option<Handler>,
     max_request: usize,
     request: http::Request<Body>,
-) -> BoxFuture<'static, Result<http::Response<Body>, Infallible>> {
+) -> BoxFuture<'static, Result<http::Response<Body>, !>> {
     Box::pin(async move {
         // Without a message, because clients show only the message of a method that exists and refuses.
         let Some(handler) = handler else { return Ok(Status::unimplemented("").into_http()) };

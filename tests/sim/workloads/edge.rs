@@ -4,6 +4,7 @@
 //! No subscription is refreshed and no phone registers, so only the pings of the edge can open a way. Two other trusted proxies are
 //! connected too, one with the address of the edge and one with its name, and neither may get a request.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
@@ -306,10 +307,8 @@ impl World {
     fn key_notified(&mut self, notify: &Message) -> u16 {
         let routes = Vec::from_iter(notify.values(Name::Route));
         let name = Edge::name().to_string();
-        assert!(
-            matches!(routes[..], [route] if String::from_utf8_lossy(route).contains(&name)),
-            "{notify:?}"
-        );
+        assert_matches!(routes[..], [route] if String::from_utf8_lossy(route).contains(&name),
+            "{notify:?}");
         let number: usize = notify.call_id().trim_start_matches("key-").parse().expect("a dialog of a key");
         let cseq = notify.cseq().expect("agents send well-formed NOTIFYs").number;
         let key = &mut self.edge.keys[number];

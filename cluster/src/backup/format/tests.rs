@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use placement::topology::Member;
 use placement::{ClusterId, NodeId, SlotTable};
 use proptest::prelude::*;
@@ -88,7 +90,7 @@ fn a_backup_without_a_group_or_a_chunk_is_damaged() {
     };
 
     for at in 0..whole.len() - 1 {
-        assert!(matches!(lacking(at), Err(BadBackup::Damaged(_))), "{at}");
+        assert_matches!(lacking(at), Err(BadBackup::Damaged(_)), "{at}");
     }
 }
 

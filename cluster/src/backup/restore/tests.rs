@@ -1,4 +1,4 @@
-use std::convert::Infallible;
+use std::assert_matches;
 
 use placement::{ClusterHold, GroupId, SlotTable};
 use proto::v1::BackupGroup;
@@ -55,10 +55,10 @@ fn the_founder_has_the_first_members_name_by_default() {
     let data = tempfile::tempdir().unwrap();
 
     assert_eq!(restored(data.path(), None, &backup(1)).unwrap().name, "manager-1");
-    assert!(matches!(
+    assert_matches!(
         restored(&data.path().join("new"), Some("a b"), &backup(1)),
         Err(NotRestored::BadName(_))
-    ));
+    );
 }
 
 #[test]
@@ -166,7 +166,7 @@ fn a_folder_without_a_cluster_is_refused_and_left_unchanged() {
 
     let refused = restore_folder(data.path(), founder, carry_over, |_| {});
 
-    assert!(matches!(refused, Err(NotRestored::NoCluster)), "{refused:?}");
+    assert_matches!(refused, Err(NotRestored::NoCluster));
     assert_eq!(fs::read_dir(data.path()).unwrap().count(), 1);
 }
 
@@ -213,7 +213,7 @@ fn a_manager_does_not_start_from_an_interrupted_restore() {
 
     let taken = crate::membership::data_folder::open(data.path(), "manager-1", NodeId(5));
 
-    assert!(matches!(taken, Err(IdentityError::File(FileError::Damaged { .. }))), "{taken:?}");
+    assert_matches!(taken, Err(IdentityError::File(FileError::Damaged { .. })));
 }
 
 #[test]
@@ -234,7 +234,7 @@ fn a_drill_is_unrelated_to_production_and_replaces_only_the_data_of_a_drill() {
 
     assert!(first.is_drill() && !first.is_related_to(real));
     assert!(drill(spare.path()).unwrap().cluster.succeeds(first));
-    assert!(matches!(drill(production.path()), Err(NotRestored::DrillOverProduction(_))));
+    assert_matches!(drill(production.path()), Err(NotRestored::DrillOverProduction(_)));
     assert_eq!(copy::read(production.path()).unwrap().unwrap().cluster, real);
 }
 
@@ -259,9 +259,9 @@ fn a_check_refuses_what_a_restore_refuses() {
     let whole = backup(1);
 
     assert_eq!(read(&whole, 0).unwrap().taken_at, NOW - HOUR);
-    assert!(matches!(read(&whole, 2), Err(NotRestored::State { group: GroupId(2), .. })));
-    assert!(matches!(read(&whole[..whole.len() - 1], 0), Err(NotRestored::Backup(BadBackup::Short))));
-    assert!(matches!(read(&backup(LEVEL + 1), 0), Err(NotRestored::Newer { .. })));
+    assert_matches!(read(&whole, 2), Err(NotRestored::State { group: GroupId(2), .. }));
+    assert_matches!(read(&whole[..whole.len() - 1], 0), Err(NotRestored::Backup(BadBackup::Short)));
+    assert_matches!(read(&backup(LEVEL + 1), 0), Err(NotRestored::Newer { .. }));
 }
 
 fn replacing(data: &Path) -> Founder<'_> {
@@ -277,7 +277,7 @@ fn restored(data: &Path, name: Option<&str>, backup: &[u8]) -> Result<Founded, N
     )
 }
 
-fn carry_over(lost: LostGroup, _: &GroupStart<'_>) -> Result<SnapshotChunks, Infallible> {
+fn carry_over(lost: LostGroup, _: &GroupStart<'_>) -> Result<SnapshotChunks, !> {
     Ok(Box::new(
         lost.chunks.into_iter().map(|chunk| [&chunk, " in the new cluster".as_bytes()].concat().into()),
     ))

@@ -1,5 +1,7 @@
 //! When a node asks for pre-votes, when it starts an election, and how it answers others.
 
+use std::assert_matches;
+
 use super::*;
 
 const ME: NodeId = NodeId(1);
@@ -11,9 +13,7 @@ fn a_follower_with_a_leader_waits() {
     for beat in 1..100 {
         let now = start + ms(100 * beat);
         election_timer.leader_seen(now);
-        assert!(
-            matches!(election_timer.next_step(&role, now + ms(99)), ElectionStep::Wait { until } if until > now + ms(99))
-        );
+        assert_matches!(election_timer.next_step(&role, now + ms(99)), ElectionStep::Wait { until } if until > now + ms(99));
     }
 }
 
@@ -24,8 +24,8 @@ fn a_follower_asks_after_a_silence_between_the_two_bounds() {
         let at = start + ms(1_000);
         election_timer.leader_seen(at);
 
-        assert!(matches!(election_timer.next_step(&role, at + ms(499)), ElectionStep::Wait { .. }));
-        assert!(matches!(election_timer.next_step(&role, at + ms(750)), ElectionStep::Ask { .. }));
+        assert_matches!(election_timer.next_step(&role, at + ms(499)), ElectionStep::Wait { .. });
+        assert_matches!(election_timer.next_step(&role, at + ms(750)), ElectionStep::Ask { .. });
     }
 }
 
@@ -52,8 +52,8 @@ fn an_election_on_slow_disks_is_left_undisturbed_for_longer() {
     election_timer.candidate_seen(now);
 
     assert!(election_timer.has_leader(&role, None, now + ms(1_600)));
-    assert!(matches!(election_timer.next_step(&role, now + ms(1_600)), ElectionStep::Wait { .. }));
-    assert!(matches!(election_timer.next_step(&role, now + ms(2_000)), ElectionStep::Ask { .. }));
+    assert_matches!(election_timer.next_step(&role, now + ms(1_600)), ElectionStep::Wait { .. });
+    assert_matches!(election_timer.next_step(&role, now + ms(2_000)), ElectionStep::Ask { .. });
 }
 
 #[test]
@@ -97,7 +97,7 @@ fn a_resumed_node_asks_first_and_a_message_of_the_leader_ends_the_round() {
 
     assert!(!election_timer.pre_vote_granted(round, NodeId(2), &role.voters, resumed + ms(2)));
     assert!(!election_timer.pre_vote_granted(round, NodeId(3), &role.voters, resumed + ms(2)));
-    assert!(matches!(election_timer.next_step(&role, resumed + ms(400)), ElectionStep::Wait { .. }));
+    assert_matches!(election_timer.next_step(&role, resumed + ms(400)), ElectionStep::Wait { .. });
 }
 
 #[test]
@@ -125,8 +125,8 @@ fn without_a_majority_it_asks_again_after_a_random_time() {
     let now = start + ms(2_000);
     asked(&mut election_timer, &role, now);
 
-    assert!(matches!(election_timer.next_step(&role, now + ms(199)), ElectionStep::Wait { .. }));
-    assert!(matches!(election_timer.next_step(&role, now + ms(450)), ElectionStep::Ask { .. }));
+    assert_matches!(election_timer.next_step(&role, now + ms(199)), ElectionStep::Wait { .. });
+    assert_matches!(election_timer.next_step(&role, now + ms(450)), ElectionStep::Ask { .. });
 }
 
 #[test]
@@ -136,8 +136,8 @@ fn a_candidate_whose_election_does_not_finish_asks_again() {
     let round = asked(&mut election_timer, &role, now);
     assert!(election_timer.pre_vote_granted(round, NodeId(2), &role.voters, now));
 
-    assert!(matches!(election_timer.next_step(&role, now + ms(199)), ElectionStep::Wait { .. }));
-    assert!(matches!(election_timer.next_step(&role, now + ms(450)), ElectionStep::Ask { .. }));
+    assert_matches!(election_timer.next_step(&role, now + ms(199)), ElectionStep::Wait { .. });
+    assert_matches!(election_timer.next_step(&role, now + ms(450)), ElectionStep::Ask { .. });
 }
 
 #[test]
@@ -199,7 +199,7 @@ fn a_deposed_leader_waits_like_a_follower() {
     let leading = RaftRole { leading_since: Some(start), ..role.clone() };
     election_timer.next_step(&leading, start + ms(5_000));
 
-    assert!(matches!(election_timer.next_step(&role, start + ms(5_499)), ElectionStep::Wait { .. }));
+    assert_matches!(election_timer.next_step(&role, start + ms(5_499)), ElectionStep::Wait { .. });
 }
 
 #[test]
@@ -214,7 +214,7 @@ fn learners_and_nodes_without_members_never_start_an_election() {
     for sets in [&[][..], &[&[2, 3, 4][..]][..]] {
         let (mut election_timer, role, start) = follower_of(ME, sets);
 
-        assert!(matches!(election_timer.next_step(&role, start + ms(60_000)), ElectionStep::Wait { .. }));
+        assert_matches!(election_timer.next_step(&role, start + ms(60_000)), ElectionStep::Wait { .. });
     }
 }
 
@@ -224,7 +224,7 @@ fn a_node_that_never_had_a_leader_asks_sooner() {
     let (_, role, _) = follower();
     let mut election_timer = ElectionTimer::new(ME, GroupId(1), &RaftTimings::default(), start);
 
-    assert!(matches!(election_timer.next_step(&role, start + ms(450)), ElectionStep::Ask { .. }));
+    assert_matches!(election_timer.next_step(&role, start + ms(450)), ElectionStep::Ask { .. });
 }
 
 #[test]
@@ -255,7 +255,7 @@ fn an_earlier_overload_does_not_delay_the_replacement_of_a_leader() {
 
     election_timer.leader_seen(now);
 
-    assert!(matches!(election_timer.next_step(&role, now + ms(750)), ElectionStep::Ask { .. }));
+    assert_matches!(election_timer.next_step(&role, now + ms(750)), ElectionStep::Ask { .. });
 }
 
 #[test]
@@ -264,7 +264,7 @@ fn late_answers_hardly_delay_the_election_of_a_single_group() {
 
     for round in 2..20 {
         let step = election_timer.next_step(&role, start + ms(700 * round));
-        assert!(matches!(step, ElectionStep::Ask { .. }));
+        assert_matches!(step, ElectionStep::Ask { .. });
         election_timer.majority_answered(ms(300));
     }
 }

@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::sync::LazyLock;
 
 use placement::SlotTable;
@@ -14,7 +15,7 @@ fn the_first_site_founds_the_cluster_unless_the_other_one_takes_itself_for_the_f
         decide(&node("a", 2), &list, &[answer_of(&node("b", 3)), answer_of(&far)])
     };
 
-    assert!(matches!(decided(0), BootstrapAction::Found(founders) if founders.len() == 2));
+    assert_matches!(decided(0), BootstrapAction::Found(founders) if founders.len() == 2);
     assert_eq!(decided(7), BootstrapAction::Refuse(StartRefusal::ListsDiffer("c".into())));
 }
 
@@ -32,7 +33,7 @@ fn the_lowest_id_founds_the_cluster_when_all_answer() {
     );
     for answers in [vec![], vec![answer_of(&a), no_answer("c")], vec![no_answer("a"), answer_of(&c)]] {
         let verdict = decide(&b, &declared(), &answers);
-        assert!(matches!(verdict, BootstrapAction::Wait(WaitReason::NoAnswer(_))), "{verdict:?}");
+        assert_matches!(verdict, BootstrapAction::Wait(WaitReason::NoAnswer(_)));
     }
 }
 
@@ -48,7 +49,7 @@ fn no_cluster_is_founded_while_quarantined_data_exists() {
     assert_eq!(decide(&b, &declared(), &[answer_of(&a), answer_of(&node("c", 9))]), waiting(&["b"]));
     // The silent node may have the data.
     let verdict = decide(&b, &declared(), &[answer_of(&a), no_answer("c")]);
-    assert!(matches!(verdict, BootstrapAction::Wait(WaitReason::NoAnswer(_))), "{verdict:?}");
+    assert_matches!(verdict, BootstrapAction::Wait(WaitReason::NoAnswer(_)));
 }
 
 #[test]
@@ -147,9 +148,7 @@ fn a_bootstrapped_cluster_takes_precedence_over_an_interrupted_bootstrap() {
     let one = with(&a, &initial(1, &[&a, &b, &c]));
     let two = with(&b, &bootstrapped(&initial(2, &[&a, &b, &c])));
 
-    assert!(
-        matches!(decide(&c, &declared(), &[answer_of(&one), answer_of(&two)]), BootstrapAction::Adopt(it) if it.is_bootstrapped())
-    );
+    assert_matches!(decide(&c, &declared(), &[answer_of(&one), answer_of(&two)]), BootstrapAction::Adopt(it) if it.is_bootstrapped());
     let both = [answer_of(&with(&a, &bootstrapped(&initial(1, &[&a])))), answer_of(&two)];
     let refused = StartRefusal::TwoClusters(ClusterId(1), ClusterId(2));
     assert_eq!(decide(&c, &declared(), &both), BootstrapAction::Refuse(refused));

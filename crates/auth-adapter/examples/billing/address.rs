@@ -28,7 +28,7 @@ impl Asker {
 
     /// Returns whether a digest has this username. Some clients write `sip:` in front of it.
     pub fn is(&self, username: &str) -> bool {
-        username.strip_prefix("sip:").unwrap_or(username) == self.username
+        username.trim_prefix("sip:") == self.username
     }
 }
 

@@ -1,5 +1,6 @@
 //! Tests of the authoriser with a paused clock.
 
+use std::assert_matches;
 use std::collections::VecDeque;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -231,7 +232,7 @@ async fn while_billing_fails_the_last_answer_is_used_and_must_not_be_cached() {
             answer,
             AuthoriseResponse { cache_seconds: 0, expired_seconds: answer.expired_seconds, ..verify(1) }
         );
-        assert!(matches!(answer.expired_seconds, Some(0 | 1)));
+        assert_matches!(answer.expired_seconds, Some(0 | 1));
         assert_eq!(tested.calls(), 2);
     }
 }

@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
@@ -94,7 +95,7 @@ fn the_limit_falls_while_billing_is_slow_and_rises_again_up_to_the_setting() {
         burst.queue.limit()
     });
 
-    assert!(matches!(limits, [40, 2..=20, 40]), "{limits:?}");
+    assert_matches!(limits, [40, 2..=20, 40]);
     // No limit can save the calls that began before the first time-out.
     assert!(burst.time_outs <= 2 * 40, "{}", burst.time_outs);
 }

@@ -485,7 +485,7 @@ fn checked_columns(typed: &[String]) -> Result<Vec<String>, BadChange> {
 
 fn checked_issuer(typed: &v1::Issuer, stored: Option<&v1::Issuer>) -> Result<Option<v1::Issuer>, BadChange> {
     let url = typed.url.trim();
-    let url = url.strip_suffix("/.well-known/openid-configuration").unwrap_or(url);
+    let url = url.trim_suffix("/.well-known/openid-configuration");
     let mut issuer = v1::Issuer {
         url: url.to_owned(),
         client_id: typed.client_id.trim().to_owned(),

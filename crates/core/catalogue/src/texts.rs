@@ -89,7 +89,7 @@ pub fn text(what: &str, typed: &str) -> Result<String, BadChange> {
 pub fn email(what: &str, typed: &str) -> Result<String, BadChange> {
     let text = text(what, typed)?;
     let inner = text.rsplit_once('<').and_then(|(_, rest)| rest.strip_suffix('>')).unwrap_or(&text);
-    let address = inner.strip_prefix("mailto:").unwrap_or(inner).to_lowercase();
+    let address = inner.trim_prefix("mailto:").to_lowercase();
     let is_address = matches!(address.split('@').collect::<Vec<_>>()[..], [user, domain] if !user.is_empty() && !domain.is_empty());
     match address.is_empty() || is_address && !address.contains([' ', ',', ';']) {
         true => Ok(address),

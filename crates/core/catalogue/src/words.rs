@@ -44,7 +44,7 @@ impl Words {
         let words = search
             .split(|letter: char| letter.is_whitespace() || letter == ',')
             .filter(|word| !word.is_empty());
-        let words = words.map(|word| Word::of(word.strip_prefix("sip:").unwrap_or(word))).collect();
+        let words = words.map(|word| Word::of(word.trim_prefix("sip:"))).collect();
         Words { words, number: notation::normalise_number(search) }
     }
 

@@ -44,7 +44,7 @@ impl Environment {
 
     pub fn serves(&self, domain: &str) -> bool {
         // A domain may end with the dot of the DNS root.
-        let domain = domain.strip_suffix('.').unwrap_or(domain);
+        let domain = domain.trim_suffix('.');
         // The lookup comes first, because the settings may have thousands of domains.
         self.tenancy.tenant_of(domain).is_some()
             || self.tenancy.tenant_of(&domain.to_ascii_lowercase()).is_some()

@@ -1,5 +1,6 @@
 //! Routers of several managers with their streams in memory. The tests take the place of the agents.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -237,7 +238,7 @@ fn a_group_has_one_source_at_each_step_of_a_move_here_and_away() {
     };
 
     assert_eq!(counted(&mut lab), 3, "the agent is catching up");
-    assert!(matches!(lab.location(), GroupLocation::Both { is_reached: true, .. }));
+    assert_matches!(lab.location(), GroupLocation::Both { is_reached: true, .. });
     lab.routers[0].set_status(FAR, READY, lab.now);
     assert_eq!(counted(&mut lab), 5);
     assert!(lab.location().is_here());

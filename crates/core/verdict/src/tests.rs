@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::time::Duration;
 
 use super::*;
@@ -289,7 +290,7 @@ fn two_promoted_sites_get_one_and_the_same_remedy() {
     };
 
     assert_eq!(remedies("vienna"), remedies("berlin"));
-    assert!(matches!(&remedies("vienna")[..], [remedy] if remedy.contains("are lost")));
+    assert_matches!(&remedies("vienna")[..], [remedy] if remedy.contains("are lost"));
 }
 
 #[test]

@@ -3,7 +3,6 @@
 //! A refusal is explained in the HTTP response. Other subprotocols than SIP, extensions and other protocol versions are not
 //! supported.
 
-use std::convert::Infallible;
 use std::future::ready;
 use std::io;
 use std::sync::OnceLock;
@@ -94,7 +93,7 @@ where
         let upgraded = validate(&request, origins);
         let answer = upgraded.as_ref().map_or_else(|refusal| refuse(*refusal), accept);
         let _ = outcome.set(upgraded.map(|_| request.into_parts().0.headers));
-        ready(Ok::<_, Infallible>(answer))
+        ready(Ok::<_, !>(answer))
     });
     let connection = http1::Builder::new()
         .max_headers(HEADERS)

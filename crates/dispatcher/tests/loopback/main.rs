@@ -16,6 +16,7 @@ mod trusted_proxy;
 mod upstream;
 mod upstream_tls;
 
+use std::assert_matches;
 use std::time::Duration;
 
 use dispatcher::{Dispatcher, DispatcherStartError, Listener};
@@ -316,7 +317,7 @@ async fn a_listener_on_all_addresses_needs_an_advertised_one() {
     let unsaid = Dispatcher::bind(config.clone()).await.err();
     config.listeners[0].endpoint.advertise = Some(loopback());
 
-    assert!(matches!(unsaid, Some(DispatcherStartError::NoAdvertise(_))));
+    assert_matches!(unsaid, Some(DispatcherStartError::NoAdvertise(_)));
     assert!(Dispatcher::bind(config).await.is_ok());
 }
 

@@ -1,5 +1,7 @@
 //! Limits for sources with many refused requests.
 
+use std::assert_matches;
+
 use proxy::throttle::RefusalLimits;
 use sip::{Message, Method, Rate};
 use tokio::net::UdpSocket;
@@ -17,7 +19,7 @@ async fn a_flood_of_one_source_does_not_reach_managers_and_does_not_affect_other
     let refusal = flood_until_refused(&flooder, &server, &mut manager).await;
     assert_eq!(refusal.status(), Some(480));
     // The wait is spread by Call-ID, and a slow machine refuses a later request first.
-    assert!(matches!(refusal.retry_after(), Some(5..=10)), "{refusal:?}");
+    assert_matches!(refusal.retry_after(), Some(5..=10), "{refusal:?}");
 
     for n in 0..1_000 {
         flooder.send(subscribe(&flooder, &format!("more-{n}")), server.public).await;

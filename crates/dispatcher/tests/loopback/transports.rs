@@ -1,5 +1,6 @@
 //! TLS, WebSocket and secure WebSocket (RFC 7118), over IPv4 and IPv6.
 
+use std::assert_matches;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -386,7 +387,7 @@ async fn a_tls_listener_without_a_certificate_is_refused() {
 
         let error = Dispatcher::bind(config).await.err().unwrap();
 
-        assert!(matches!(error, DispatcherStartError::NoCertificate(_)), "{error}");
+        assert_matches!(error, DispatcherStartError::NoCertificate(_), "{error}");
     }
 }
 
@@ -518,7 +519,7 @@ impl Phone {
             Phone::Stream(stream) => stream.closed().await,
             Phone::Web(websocket) => {
                 let end = soon(websocket.next()).await;
-                assert!(matches!(end, None | Some(Err(_) | Ok(Message::Close(_)))), "{end:?}");
+                assert_matches!(end, None | Some(Err(_) | Ok(Message::Close(_))));
             }
         }
     }

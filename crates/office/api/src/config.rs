@@ -189,6 +189,6 @@ impl Rates {
         let is_valid = [self.reads, self.writes, self.failures]
             .iter()
             .all(|rate| rate.per_second.is_finite() && rate.per_second >= 1e-6 && rate.burst >= 1);
-        is_valid.then_some(()).ok_or(ApiStartError::BadRate)
+        is_valid.ok_or(ApiStartError::BadRate)
     }
 }

@@ -120,6 +120,8 @@ impl Connectors {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::stored::Author;
 
@@ -142,6 +144,6 @@ mod tests {
 
         let error = Connectors::new(vec![settings.clone(), settings], NetworkAccess::default()).unwrap_err();
 
-        assert!(matches!(error, BadConnectors::SameName(name) if name == "a"));
+        assert_matches!(error, BadConnectors::SameName(name) if name == "a");
     }
 }

@@ -68,6 +68,8 @@ pub fn retry_after(headers: &HeaderMap, now: Date) -> Option<Duration> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use http_client::header::HeaderValue;
 
     use super::*;
@@ -102,8 +104,9 @@ mod tests {
 
         assert_eq!(result(204), DeliveryResult::Delivered { renew: None });
         for status in [401, 429, 502, 503, 504] {
-            assert!(
-                matches!(result(status), DeliveryResult::Unavailable { retry_after: None, .. }),
+            assert_matches!(
+                result(status),
+                DeliveryResult::Unavailable { retry_after: None, .. },
                 "{status}"
             );
         }
@@ -113,7 +116,7 @@ mod tests {
         };
         assert_eq!(result(410), gone);
         for status in [301, 307, 400, 403, 404, 500] {
-            assert!(matches!(result(status), DeliveryResult::Refused { .. }), "{status}");
+            assert_matches!(result(status), DeliveryResult::Refused { .. }, "{status}");
         }
     }
 }

@@ -98,7 +98,7 @@ fn call(call: &LiveCall) -> serde_json::Value {
 impl SigningKey {
     fn parse(secret: &ConnectorSecret) -> Result<SigningKey, Flaw> {
         let text = secret.reveal();
-        let key = STANDARD.decode(text.strip_prefix(PREFIX).unwrap_or(text)).ok();
+        let key = STANDARD.decode(text.trim_prefix(PREFIX)).ok();
         key.filter(|key| SECRET_LENGTHS.contains(&key.len())).map(SigningKey).ok_or(Flaw::Secret)
     }
 

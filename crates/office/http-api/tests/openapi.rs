@@ -25,7 +25,7 @@ fn every_route_has_a_response_and_describes_the_segments_of_its_path() {
         let operation = &document["paths"][route.path][route.method.as_str().to_lowercase()];
         let parameters = operation["parameters"].as_array().unwrap().iter();
         let described = parameters.filter(|one| one["in"] == "path").map(|one| one["name"].as_str().unwrap());
-        let segments = route.path.split('/').filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'));
+        let segments = route.path.split('/').filter_map(|part| part.strip_circumfix('{', '}'));
         let mut statuses = operation["responses"].as_object().unwrap().keys();
 
         assert!(described.eq(segments), "{}", route.path);

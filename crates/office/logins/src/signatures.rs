@@ -47,7 +47,7 @@ impl Verifier<Vec<u8>> for PublicKey {
                     _ => return Err(signature::Error::new()),
                 };
                 // Some providers write a zero before the modulus (RFC 7518 section 6.3.1.1).
-                let n = n.strip_prefix(&[0]).unwrap_or(n);
+                let n = n.trim_prefix(&[0]);
                 RsaPublicKeyComponents { n, e }.verify(parameters, message, signature)
             }
             DecodingKeyKind::SecretOrDer(point) => {

@@ -1,5 +1,6 @@
 //! The code flow against a small OpenID provider on loopback.
 
+use std::assert_matches;
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -146,7 +147,7 @@ async fn a_test_finds_a_wrong_secret_and_a_provider_that_has_changed() {
 async fn a_code_that_a_visitor_makes_up_is_no_fault_of_the_provider() {
     let refusal = log_in(|script| script.answer.code = "other".into()).await.unwrap_err();
 
-    assert!(matches!(refusal, LoginRefusal::AnswerInvalid(_)), "{refusal}");
+    assert_matches!(refusal, LoginRefusal::AnswerInvalid(_), "{refusal}");
 }
 
 #[test]

@@ -8,7 +8,6 @@
 //! about their phones, so a board shows these people as unknown.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -120,7 +119,7 @@ impl Board {
             ends_at: now + Duration::from_secs(lifetime),
         };
         let changes = stream::unfold(live, async |mut live| Some((Bytes::from(live.next().await?), live)));
-        let events = stream::iter([first]).chain(changes).map(Ok::<_, Infallible>);
+        let events = stream::iter([first]).chain(changes).map(Ok::<_, !>);
         Ok((headers, Body::from_stream(events)).into_response())
     }
 

@@ -153,7 +153,7 @@ fn style(text: &str) -> Result<Asset, BadBrand> {
 impl Colour {
     /// Reads three or six hexadecimal digits, with or without `#`.
     fn parse(text: &str) -> Option<Colour> {
-        let digits = text.strip_prefix('#').unwrap_or(text).chars();
+        let digits = text.trim_prefix('#').chars();
         let digits: Vec<u8> =
             digits.map(|digit| u8::try_from(digit.to_digit(16)?).ok()).collect::<Option<_>>()?;
         match digits.len() {

@@ -131,7 +131,7 @@ pub fn is_observed_call(source: &str) -> bool {
 
 /// Returns an address without `sip:`.
 pub fn short(uri: &str) -> &str {
-    uri.strip_prefix("sip:").unwrap_or(uri)
+    uri.trim_prefix("sip:")
 }
 
 /// Returns a sentence of a finding as HTML, with the commands and settings between backticks as code. A sentence may quote a name that a

@@ -1,6 +1,5 @@
 //! Who sent a request for a page, what it may do, and how a refusal is shown.
 
-use std::convert::Infallible;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -329,9 +328,9 @@ impl Fields {
 
 /// Parses the query.
 impl<S: Sync> FromRequestParts<S> for Fields {
-    type Rejection = Infallible;
+    type Rejection = !;
 
-    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Fields, Infallible> {
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Fields, !> {
         Ok(Fields::parse(parts.uri.query().unwrap_or_default().as_bytes()))
     }
 }

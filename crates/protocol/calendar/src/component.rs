@@ -120,7 +120,7 @@ impl Property {
     /// Returns the mail address of an attendee or organizer, in lower case.
     pub fn address(&self) -> Option<String> {
         let value = self.parameter("EMAIL").unwrap_or(&self.value).to_lowercase();
-        let address = value.strip_prefix("mailto:").unwrap_or(&value).trim();
+        let address = value.trim_prefix("mailto:").trim();
         // RFC 5321 section 4.5.3.1.3.
         (address.contains('@') && address.len() <= 254).then(|| address.to_owned())
     }
@@ -182,7 +182,7 @@ impl Splitter<'_> {
     fn end_line(&mut self) {
         let mut line = std::mem::take(&mut self.line);
         // Files that were joined have a byte-order mark each.
-        self.add(line.strip_prefix(b"\xef\xbb\xbf").unwrap_or(&line));
+        self.add(line.trim_prefix(b"\xef\xbb\xbf"));
         line.clear();
         self.line = line;
         self.number = 1 + if self.ends.0 > 0 { self.ends.0 } else { self.ends.1 };

@@ -77,7 +77,7 @@ pub fn parse_offset(text: &str) -> Option<i64> {
     let text = text.trim();
     let (sign, digits) = match text.strip_prefix('-') {
         Some(digits) => (-1, digits),
-        None => (1, text.strip_prefix('+').unwrap_or(text)),
+        None => (1, text.trim_prefix('+')),
     };
     let time = parse_time(digits)?;
     Some(sign * (i64::from(time.hour()) * 3600 + i64::from(time.minute()) * 60 + i64::from(time.second())))

@@ -116,6 +116,8 @@ fn rings(forward: &Forward) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use ForwardKind::{Always, Busy, NoAnswer};
     use Status::{Available, Away};
 
@@ -205,7 +207,7 @@ mod tests {
 
         let enlarged = large.clone().pressed(&on(Always, "201"), Available, &own());
 
-        assert!(matches!(enlarged, Err(BadRules::TooLarge(_))));
+        assert_matches!(enlarged, Err(BadRules::TooLarge(_)));
         assert!(large.pressed(&off(Busy), Available, &own()).is_ok());
     }
 

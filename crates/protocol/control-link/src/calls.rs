@@ -141,6 +141,8 @@ fn number(typed: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -154,6 +156,6 @@ mod tests {
         let numbers = ["149", "250", "0043 (0)1 23", "600", "echo"].map(|typed| dialled(typed).unwrap());
         assert_eq!(numbers, ["149", "250", "0043123", "600", "echo"]);
         assert_eq!(dialled("150"), Err(CallRefusal::NotAllowed("150".into())));
-        assert!(matches!(dialled("201 202"), Err(CallRefusal::UnclearNumber(_))));
+        assert_matches!(dialled("201 202"), Err(CallRefusal::UnclearNumber(_)));
     }
 }

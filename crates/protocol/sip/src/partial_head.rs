@@ -40,7 +40,7 @@ impl PartialHead {
             self.length += 1 + lex::trim(line).len();
         } else {
             self.lines += 1;
-            self.length = line.strip_suffix(b"\r").unwrap_or(line).len();
+            self.length = line.trim_suffix(b"\r").len();
         }
     }
 }

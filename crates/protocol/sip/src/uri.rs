@@ -115,8 +115,8 @@ pub fn in_request(text: &str) -> Cow<'_, str> {
         return Cow::Borrowed(text);
     }
     let Ok(uri) = Uri::parse(text) else { return Cow::Borrowed(text) };
-    let text = text.strip_suffix(uri.headers).unwrap_or(text);
-    let text = if uri.headers.is_empty() { text } else { text.strip_suffix('?').unwrap_or(text) };
+    let text = text.trim_suffix(uri.headers);
+    let text = if uri.headers.is_empty() { text } else { text.trim_suffix('?') };
     let Some(before) = text.strip_suffix(uri.params.as_str()).filter(|_| uri.params.get("method").is_some())
     else {
         return Cow::Borrowed(text);

@@ -234,7 +234,7 @@ fn attributes(tag: &str) -> impl Iterator<Item = (&str, &str)> {
 
 /// Returns the encoding in the XML declaration.
 fn declared_encoding(text: &str) -> Option<&str> {
-    let text = text.strip_prefix('\u{FEFF}').unwrap_or(text);
+    let text = text.trim_prefix('\u{FEFF}');
     let (declaration, _) = text.strip_prefix("<?xml ")?.split_once("?>")?;
     let (_, encoding) = declaration.split_once("encoding")?;
     encoding.split(['"', '\'']).nth(1)
@@ -242,6 +242,8 @@ fn declared_encoding(text: &str) -> Option<&str> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn refusal(document: &str) -> XcapRefusal {
@@ -267,9 +269,9 @@ mod tests {
             "<a xmlns:xmlns='urn:a'/>",
             "<a><b c='>' xmlns:b = \"\"/></a>",
         ] {
-            assert!(matches!(refusal(document), XcapRefusal::NotWellFormed(_)), "{document}");
+            assert_matches!(refusal(document), XcapRefusal::NotWellFormed(_), "{document}");
         }
-        assert!(matches!(refusal("<!DOCTYPE a><a/>"), XcapRefusal::Constraint(_)));
+        assert_matches!(refusal("<!DOCTYPE a><a/>"), XcapRefusal::Constraint(_));
         assert_eq!(refusal("<?xml version='1.0' encoding='ISO-8859-1'?><a/>"), XcapRefusal::NotUtf8);
     }
 
@@ -304,10 +306,10 @@ mod tests {
             (&long, DOCUMENT_BYTES),
         ] {
             assert!(Document::parse(&document(limit)).is_ok(), "{limit}");
-            assert!(matches!(
+            assert_matches!(
                 refusal(&document(limit + 1)),
                 XcapRefusal::Constraint(_) | XcapRefusal::TooLarge
-            ));
+            );
         }
     }
 
@@ -322,7 +324,7 @@ mod tests {
         for text in
             ["", "c", "<c/><c/>", "<c/> ", "<!-- --><c/>", "<d:c/>", "</x><x>", "<c/></x><x><c/>", "<c>"]
         {
-            assert!(matches!(parse(text), Err(XcapRefusal::NotFragment(_))), "{text}");
+            assert_matches!(parse(text), Err(XcapRefusal::NotFragment(_)), "{text}");
         }
     }
 }

@@ -210,7 +210,7 @@ fn split(selector: &str) -> impl Iterator<Item = &str> {
 /// Returns the text between two equal quotes, if it has none of them itself.
 pub fn unquote(text: &str) -> Option<&str> {
     ['"', '\''].into_iter().find_map(|quote| {
-        let inner = text.strip_prefix(quote)?.strip_suffix(quote)?;
+        let inner = text.strip_circumfix(quote, quote)?;
         (!inner.contains(quote)).then_some(inner)
     })
 }
@@ -259,6 +259,8 @@ fn bindings(query: &str) -> BTreeMap<String, String> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     /// The first two documents are those of RFC 4825 sections 6.3 and 6.4, in namespaces of a known usage.
@@ -347,7 +349,7 @@ mod tests {
         ] {
             let refusal = parse(path, "xmlns(a=urn:a)").unwrap_err();
 
-            assert!(matches!(refusal, XcapRefusal::UnknownStep(_)), "{path}: {refusal}");
+            assert_matches!(refusal, XcapRefusal::UnknownStep(_), "{path}: {refusal}");
             assert_eq!(refusal.status(), 404);
         }
     }

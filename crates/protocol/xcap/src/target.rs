@@ -43,7 +43,7 @@ impl XcapTarget {
             None => (path.as_str(), None),
         };
         let segments: Option<Vec<String>> =
-            document.strip_prefix('/').unwrap_or(document).split('/').take(5).map(segment).collect();
+            document.trim_prefix('/').split('/').take(5).map(segment).collect();
         let segments = segments.ok_or_else(unknown)?;
         let segments: Vec<&str> = segments.iter().map(String::as_str).collect();
         let usage = segments.first().copied().unwrap_or_default();

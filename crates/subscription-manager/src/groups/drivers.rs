@@ -1,6 +1,5 @@
 //! Starts a driver for each group that has slots at this manager, also for the groups that a split or a move brings.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use cluster::{Group, GroupEvents, Node};
@@ -28,7 +27,7 @@ impl Drivers {
         &mut self,
         node: &Node,
         new_driver: impl Fn(Group, GroupEvents) -> Option<Driver>,
-    ) -> Infallible {
+    ) -> ! {
         let mut routes = self.demux.routes();
         loop {
             let add_agent = |group| self.demux.with_router(|router, now| router.add_agent(group, now));

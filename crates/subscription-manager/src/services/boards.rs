@@ -4,7 +4,6 @@
 //! (`routing::boards`), and sends the tiles that differ from the last ones. So a change that the rules hide causes no message.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::time::Duration;
 
 use catalogue::{DomainTable, Tenancy};
@@ -180,10 +179,7 @@ fn places(
 
 impl Board {
     /// Sends changed tiles until a read fails.
-    async fn follow(
-        &mut self,
-        sender: &mpsc::Sender<Result<Vec<Tile>, Status>>,
-    ) -> Result<Infallible, Status> {
+    async fn follow(&mut self, sender: &mpsc::Sender<Result<Vec<Tile>, Status>>) -> Result<!, Status> {
         let interval = if self.content == Content::Views { READ_ALL_VIEWS } else { READ_ALL };
         let mut read_at = Instant::now() + interval;
         let mut authorise_at = Instant::now() + AUTHORISE_AGAIN;

@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::fmt::Debug;
 
 use bytes::Bytes;
@@ -147,10 +148,7 @@ fn an_answer_above_the_limit_fails_alone() {
 
     let error = encode_from_replica(answer).err();
 
-    assert!(
-        matches!(error, Some(WireError { call: Some(NUMBER), fault: WireFault::TooLarge(_) })),
-        "{error:?}"
-    );
+    assert_matches!(error, Some(WireError { call: Some(NUMBER), fault: WireFault::TooLarge(_) }));
 }
 
 /// Returns the message as the other end reads it from the bytes.

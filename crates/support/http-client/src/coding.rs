@@ -95,6 +95,7 @@ impl Decoder {
 
 #[cfg(test)]
 pub(crate) mod tests {
+    use std::assert_matches;
     use std::io::Read;
 
     use flate2::Compression;
@@ -125,10 +126,10 @@ pub(crate) mod tests {
         changed[12] ^= 1;
 
         for length in 1..whole.len() {
-            assert!(matches!(decode("gzip", &whole[..length], 5), Err(HttpError::Damaged)), "{length}");
+            assert_matches!(decode("gzip", &whole[..length], 5), Err(HttpError::Damaged), "{length}");
         }
-        assert!(matches!(decode("gzip", &changed, 5), Err(HttpError::Damaged)));
-        assert!(matches!(decode("br", &whole, 5), Err(HttpError::Compressed("with br"))));
+        assert_matches!(decode("gzip", &changed, 5), Err(HttpError::Damaged));
+        assert_matches!(decode("br", &whole, 5), Err(HttpError::Compressed("with br")));
         assert!(decode("gzip", b"", 5).unwrap().is_empty(), "as in a 304");
     }
 

@@ -16,7 +16,7 @@ pub fn normalise_number(text: &str) -> Option<String> {
         _ => text,
     };
     let number: String = text.chars().filter(|&character| !is_separator(character)).collect();
-    let digits = number.strip_prefix('+').unwrap_or(&number);
+    let digits = number.trim_prefix('+');
     let is_digit = |byte: u8| byte.is_ascii_digit() || matches!(byte, b'*' | b'#');
     let is_number = (1..=DIGITS).contains(&digits.len()) && digits.bytes().all(is_digit);
     is_number.then_some(number)

@@ -5,7 +5,7 @@ use crate::BadInput;
 /// Returns the domain in lower case, without surrounding spaces, an `@` before it and a final dot.
 pub fn domain(text: &str) -> Result<String, BadInput> {
     let name = text.trim().trim_start_matches('@');
-    let name = name.strip_suffix('.').unwrap_or(name).to_ascii_lowercase();
+    let name = name.trim_suffix('.').to_ascii_lowercase();
     match is_domain(&name) {
         true => Ok(name),
         false => Err(BadInput::new(

@@ -108,7 +108,7 @@ fn with_units(text: &str) -> Result<u64, Predicate> {
         }
         sum = sum.checked_add(scaled / scale).ok_or(TOO_LONG)?;
         rest = behind.trim_start_matches(|character| is_blank(character) || matches!(character, ',' | '.'));
-        rest = rest.strip_prefix("and ").unwrap_or(rest);
+        rest = rest.trim_prefix("and ");
         if rest.is_empty() {
             return Ok(sum);
         }

@@ -201,7 +201,7 @@ fn named(text: &str) -> Option<(&str, &str)> {
 /// Returns the text between a pair of quotation marks, if it has no further ones.
 fn unquoted(text: &str) -> Option<&str> {
     [('"', '"'), ('“', '”'), ('\'', '\'')].into_iter().find_map(|(open, close)| {
-        text.strip_prefix(open)?.strip_suffix(close).filter(|inner| !inner.contains([open, close]))
+        text.strip_circumfix(open, close).filter(|inner| !inner.contains([open, close]))
     })
 }
 

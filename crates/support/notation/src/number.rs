@@ -8,7 +8,7 @@ use crate::range::NumberRange;
 pub fn number(text: &str) -> Result<Option<String>, BadInput> {
     let text = text.trim_matches(is_blank);
     // A spreadsheet writes the cell 101 as 101.0, and marks a cell as text by an apostrophe.
-    let cell = text.strip_prefix('\'').unwrap_or(text);
+    let cell = text.trim_prefix('\'');
     let cell = cell.strip_suffix(".0").filter(|whole| is_digits(whole)).unwrap_or(cell);
     if has_exponent(cell) {
         let remedy = reasons::cell_as_text();

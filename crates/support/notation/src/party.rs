@@ -146,7 +146,7 @@ fn prefix_of(text: &str) -> Option<String> {
         return Some("+".to_owned());
     }
     let prefix = crate::normalise_number(text.strip_suffix('*')?)?;
-    is_digits(prefix.strip_prefix('+').unwrap_or(&prefix)).then_some(prefix)
+    is_digits(prefix.trim_prefix('+')).then_some(prefix)
 }
 
 /// Recognises `1XX`, `NXX`, `2[0-4]X` and `030.`.

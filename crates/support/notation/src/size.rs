@@ -32,7 +32,7 @@ fn with_unit(text: &str) -> Result<u64, &'static str> {
 }
 
 fn bytes_of(unit: &str) -> Option<u64> {
-    let prefix = unit.strip_suffix('b').unwrap_or(unit);
+    let prefix = unit.trim_suffix('b');
     let (prefix, base) = match prefix.strip_suffix('i') {
         Some("") => return None,
         Some(prefix) => (prefix, 1_024_u64),

@@ -6,7 +6,7 @@ use crate::Reason;
 
 /// Returns the clauses of a refusal or a remedy. Any other sentence becomes plain text.
 pub fn reason(sentence: &str) -> Reason {
-    let between = |begin: &str, end: &str| sentence.strip_prefix(begin)?.strip_suffix(end);
+    let between = |begin: &str, end: &str| sentence.strip_circumfix(begin, end);
     if let Some(domain) = between("the service for ", " is suspended: ask your provider to resume it") {
         crate::suspended(&domain).because(crate::resume())
     } else if let Some(target) = between("the tenant does not allow forwards to ", "; choose another target")

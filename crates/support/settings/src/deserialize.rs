@@ -291,7 +291,7 @@ impl<'de> MapAccess<'de> for Entries {
 /// Accepts `3600.0`, which spreadsheets and scripts write for 3600, and `1e+06`, which Helm writes for a million. Rejects
 /// `3.600`, which may be 3600 or less than 4.
 fn whole_number(text: &str) -> Result<i64, Problem> {
-    let number = text.strip_suffix(".0").unwrap_or(text);
+    let number = text.trim_suffix(".0");
     match number.parse::<i64>() {
         Ok(number) => return Ok(number),
         Err(error) if *error.kind() == IntErrorKind::PosOverflow => {

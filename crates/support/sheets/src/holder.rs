@@ -180,7 +180,7 @@ impl HolderField {
             return Ok(text);
         }
         let inner = text.split_once('<').and_then(|(_, rest)| rest.strip_suffix('>')).unwrap_or(&text);
-        let address = inner.strip_prefix("mailto:").unwrap_or(inner);
+        let address = inner.trim_prefix("mailto:");
         match address.split('@').collect::<Vec<_>>()[..] {
             [user, domain]
                 if !user.is_empty() && !domain.is_empty() && !address.contains([' ', ',', ';']) =>

@@ -4,7 +4,6 @@
 //! most [`HANDSHAKE_TIMEOUT`], and a new one replaces the oldest: a regular handshake takes a few milliseconds.
 
 use std::collections::VecDeque;
-use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -121,7 +120,7 @@ impl Incoming {
 }
 
 impl AsyncStream for Incoming {
-    type Item = Result<Stream, Infallible>;
+    type Item = Result<Stream, !>;
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         self.get_mut().poll_accept(cx).map(|(stream, _)| Some(Ok(stream)))

@@ -75,6 +75,8 @@ fn requested_pause(status: &Status) -> Option<Duration> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -90,7 +92,7 @@ mod tests {
     fn pauses_grow_and_the_third_failure_drops_the_batch() {
         let millis = |attempt| pause(&Status::unavailable(""), attempt).map(|pause| pause.as_millis());
 
-        assert!(matches!([1, 2, 3].map(millis), [Some(500..=1000), Some(1000..=2000), None]));
+        assert_matches!([1, 2, 3].map(millis), [Some(500..=1000), Some(1000..=2000), None]);
     }
 
     #[test]

@@ -231,7 +231,7 @@ fn number_to_keep(text: &str) -> Result<u32, &'static str> {
 }
 
 fn is_backup_name(name: &str) -> bool {
-    DateTime::strptime(NAME, name.strip_suffix(ENCRYPTED).unwrap_or(name)).is_ok()
+    DateTime::strptime(NAME, name.trim_suffix(ENCRYPTED)).is_ok()
 }
 
 fn is_output(file: &Path) -> bool {

@@ -178,7 +178,7 @@ fn read_keys<K: FromStr>(file: &Path, expected: &str) -> Result<Vec<K>, String> 
 /// Accepts the line that `age-keygen` prints, and a comment after the key.
 fn parse_key<K: FromStr>(text: &str, expected: &str) -> Result<K, String> {
     let key = text.split('#').next().unwrap_or_default().trim();
-    let key = key.strip_prefix("Public key:").unwrap_or(key).trim();
+    let key = key.trim_prefix("Public key:").trim();
     key.parse::<K>().map_err(|_| {
         if expected == PUBLIC_KEY && key.starts_with("AGE-SECRET-KEY-") {
             format!("is a PRIVATE key, and no {expected}")

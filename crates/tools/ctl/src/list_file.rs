@@ -70,7 +70,7 @@ fn table(text: &str, delimiter: u8) -> Option<(usize, Result<List, String>)> {
         }
         let cell = |column: Option<usize>| row.get(column?).filter(|cell| !cell.is_empty());
         let entry = match cell(domain).filter(|_| !entry.contains('@')) {
-            Some(domain) => format!("{}@{domain}", entry.strip_suffix(".0").unwrap_or(entry)),
+            Some(domain) => format!("{}@{domain}", entry.trim_suffix(".0")),
             None => entry.to_owned(),
         };
         let joined = name_parts.into_iter().filter_map(cell).collect::<Vec<_>>().join(" ");

@@ -78,6 +78,8 @@ async fn domains(client: &Client) -> Option<Vec<String>> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use axum::http::StatusCode;
     use axum::{Json, Router};
     use serde_json::json;
@@ -103,7 +105,7 @@ mod tests {
 
         let failure = address(&client, "anna".into()).await.unwrap_err();
 
-        assert!(matches!(failure, Failure::Refused { status: 503, .. }));
+        assert_matches!(failure, Failure::Refused { status: 503, .. });
     }
 
     #[tokio::test]

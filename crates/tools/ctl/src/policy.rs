@@ -280,7 +280,7 @@ async fn leave_other_rules(
 }
 
 fn plain(watcher: &str) -> &str {
-    watcher.strip_prefix("sip:").unwrap_or(watcher)
+    watcher.trim_prefix("sip:")
 }
 
 pub async fn list(client: &Client, args: ListArgs, out: &mut Output<'_>) -> Result<(), Failure> {

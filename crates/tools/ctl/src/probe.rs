@@ -483,6 +483,8 @@ fn own_address(server: SocketAddr) -> io::Result<std::net::IpAddr> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use sip::digest::{self, Algorithm};
 
     use super::*;
@@ -628,7 +630,7 @@ mod tests {
             })
             .await
             .unwrap_err();
-            assert!(matches!(failure, Failure::Usage(_)), "{uri}: {failure}");
+            assert_matches!(failure, Failure::Usage(_), "{uri}: {failure}");
         }
     }
 }

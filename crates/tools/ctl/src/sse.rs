@@ -40,7 +40,7 @@ impl Decoder {
             if !self.data.is_empty() {
                 self.data.push('\n');
             }
-            self.data.push_str(data.strip_prefix(' ').unwrap_or(data));
+            self.data.push_str(data.trim_prefix(' '));
         }
         self.line.clear();
         event.then(|| std::mem::take(&mut self.data))

@@ -217,7 +217,7 @@ fn is_same_word(one: &str, other: &str) -> bool {
 }
 
 fn stem(word: &str) -> &str {
-    let word = word.strip_prefix("un").unwrap_or(word);
+    let word = word.trim_prefix("un");
     word.strip_suffix("ed").or(word.strip_suffix('s')).unwrap_or(word)
 }
 
@@ -233,6 +233,6 @@ fn alternatives(names: &[String]) -> String {
 /// Returns clap's description of the error, without its tips and its usage line.
 fn first_paragraph(error: &clap::Error) -> String {
     let text = error.to_string();
-    let text = text.strip_prefix("error: ").unwrap_or(&text);
+    let text = text.trim_prefix("error: ");
     Vec::from_iter(text.lines().take_while(|line| !line.is_empty()).map(str::trim)).join(" ")
 }

@@ -114,7 +114,7 @@ async fn open(client: &Client, uri: &str) -> Result<HttpResponse, Failure> {
 
 #[cfg(test)]
 mod tests {
-    use std::convert::Infallible;
+    use std::assert_matches;
     use std::sync::Arc;
     use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -164,7 +164,7 @@ mod tests {
     fn states(positions: &[&str]) -> axum::response::Response {
         let events: Vec<_> =
             positions.iter().map(|p| Event::default().json_data(state(p)).unwrap()).collect();
-        Sse::new(stream::iter(events.into_iter().map(Ok::<_, Infallible>))).into_response()
+        Sse::new(stream::iter(events.into_iter().map(Ok::<_, !>))).into_response()
     }
 
     #[test]
@@ -217,7 +217,7 @@ mod tests {
         let ended =
             follow(&client, "alice@vedette.test", &mut Output { writer: &mut out, as_json: true }).await;
 
-        assert!(matches!(ended, Err(Failure::Refused { status: 404, .. })), "{ended:?}");
+        assert_matches!(ended, Err(Failure::Refused { status: 404, .. }));
         let lines = String::from_utf8(out).unwrap();
         let states =
             lines.lines().map(|line| serde_json::from_str::<PresentityState>(line).unwrap().position);

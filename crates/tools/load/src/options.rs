@@ -146,7 +146,7 @@ fn whole_seconds(text: &str) -> Result<u32, String> {
 }
 
 pub fn percent(text: &str) -> Result<u8, String> {
-    let percent = text.strip_suffix('%').unwrap_or(text).parse().ok().filter(|percent| *percent <= 100);
+    let percent = text.trim_suffix('%').parse().ok().filter(|percent| *percent <= 100);
     percent.ok_or("write a whole number from 0 to 100".into())
 }
 

@@ -8,7 +8,7 @@ use url::Url;
 /// Returns the domain in lower case, without surrounding spaces and a final dot.
 pub fn parse(text: &str) -> anyhow::Result<String> {
     let name = text.trim();
-    let name = name.strip_suffix('.').unwrap_or(name).to_ascii_lowercase();
+    let name = name.trim_suffix('.').to_ascii_lowercase();
     if name.is_empty() {
         bail!("the domain is empty: write one such as example.com");
     }

@@ -7,7 +7,7 @@ const MARKS: [(&str, &str); 4] = [("$", ""), ("%", "%"), ("@", "@"), ("__", "__"
 
 /// Returns whether the text is one placeholder and nothing else. The forms are narrow, so that no random token has one.
 pub fn is_whole(text: &str) -> bool {
-    let between = |(open, close): (&str, &str)| text.trim().strip_prefix(open)?.strip_suffix(close);
+    let between = |(open, close): (&str, &str)| text.trim().strip_circumfix(open, close);
     EXPANSIONS.into_iter().chain([("{{", "}}"), ("${{", "}}")]).filter_map(between).any(is_expression)
         || MARKS.into_iter().filter_map(between).any(is_variable)
         || between(("<", ">")).is_some_and(is_phrase)

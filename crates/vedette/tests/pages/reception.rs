@@ -1,5 +1,7 @@
 //! The reception, "My status" and many open tabs, with a directory of people.
 
+use std::assert_matches;
+
 use serde_json::{Value, json};
 use test_kit::Asterisk;
 
@@ -262,7 +264,7 @@ fn open_details_follow_a_new_name_and_an_outdated_form_changes_nothing() {
     site.browser.follow("button", "Away");
     site.browser.shows(&["has changed from Zoe Zett to Yan Li"]);
     assert_ne!(site.browser.evaluate("document.getElementById('details').dataset.status"), "away");
-    assert!(matches!(&site.browser.errors()[..], [refusal] if refusal.contains("409")));
+    assert_matches!(&site.browser.errors()[..], [refusal] if refusal.contains("409"));
     site.ends();
 }
 

@@ -276,6 +276,8 @@ fn count(json: &Value, pointer: Option<&String>) -> Result<u32, BillingFailure> 
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use proto::v1::AuthoriseRequest;
     use serde_json::json;
 
@@ -378,8 +380,8 @@ mod tests {
     fn an_account_without_a_secret_is_refused_if_one_is_needed() {
         let json = json!({ "account_info": { "password": "" } });
 
-        assert!(matches!(read(json.clone(), Proof::Digest), Err(BillingFailure::Bad(_))));
-        assert!(matches!(read(json, Proof::Dialog), Ok(Read::Account(..))));
+        assert_matches!(read(json.clone(), Proof::Digest), Err(BillingFailure::Bad(_)));
+        assert_matches!(read(json, Proof::Dialog), Ok(Read::Account(..)));
     }
 
     #[test]
@@ -394,9 +396,9 @@ mod tests {
         let request = AuthorisationRequest::of(message).unwrap();
 
         for json in [json!(null), json!([]), json!({ "error": "session expired" })] {
-            assert!(matches!(bare.read(&json, &request), Err(BillingFailure::Bad(_))), "{json}");
+            assert_matches!(bare.read(&json, &request), Err(BillingFailure::Bad(_)), "{json}");
         }
-        assert!(matches!(read(json!({ "account_info": {} }), Proof::Dialog), Err(BillingFailure::Bad(_))));
+        assert_matches!(read(json!({ "account_info": {} }), Proof::Dialog), Err(BillingFailure::Bad(_)));
     }
 
     #[test]
@@ -407,10 +409,10 @@ mod tests {
         };
 
         let unclear = account(json!(["Y", "hunter2"]), 1);
-        assert!(matches!(&unclear, Err(BillingFailure::Unclear(why))
-            if why.contains("/account_info/blocked") && !why.contains("hunter2")));
-        assert!(matches!(account(json!(["Y"]), 7), Ok(Read::Denied(..))));
-        assert!(matches!(account(json!("N"), 1), Ok(Read::Account(..))));
+        assert_matches!(&unclear, Err(BillingFailure::Unclear(why))
+            if why.contains("/account_info/blocked") && !why.contains("hunter2"));
+        assert_matches!(account(json!(["Y"]), 7), Ok(Read::Denied(..)));
+        assert_matches!(account(json!("N"), 1), Ok(Read::Account(..)));
     }
 
     #[test]
@@ -420,8 +422,8 @@ mod tests {
             read(json, Proof::Digest)
         };
 
-        assert!(matches!(limit(json!("-1")), Err(BillingFailure::Unclear(_))));
-        assert!(matches!(limit(json!({})), Ok(Read::Account(account, None)) if account.max_expires == 0));
+        assert_matches!(limit(json!("-1")), Err(BillingFailure::Unclear(_)));
+        assert_matches!(limit(json!({})), Ok(Read::Account(account, None)) if account.max_expires == 0);
     }
 
     #[test]
@@ -449,7 +451,7 @@ mod tests {
         for bad in [json!(["ann"]), json!(true), json!("tel:+4930123"), json!("ann@"), json!("sip:ann")] {
             let json = json!({ "account_info": { "password": "pw", "main": bad } });
 
-            assert!(matches!(read(json, Proof::Digest), Err(BillingFailure::Unclear(_))), "{bad}");
+            assert_matches!(read(json, Proof::Digest), Err(BillingFailure::Unclear(_)), "{bad}");
         }
     }
 
@@ -470,7 +472,7 @@ mod tests {
             assert_eq!(list, Ok("101@lab.test ann@isp.test".to_owned()));
             assert_eq!(addresses(json!("101"), blocked), Ok("101@lab.test".to_owned()));
         }
-        assert!(matches!(addresses(json!([{ "id": 101 }]), "N"), Err(BillingFailure::Unclear(_))));
+        assert_matches!(addresses(json!([{ "id": 101 }]), "N"), Err(BillingFailure::Unclear(_)));
         assert_eq!(addresses(json!([{ "id": 101 }]), "Y"), Ok(String::new()));
     }
 
@@ -482,7 +484,7 @@ mod tests {
         assert_eq!([&known, &unknown].map(|json| mapping().lacks_presentity(json)), [false, true]);
         assert!(!Mapping { presentity_found: None, ..mapping() }.lacks_presentity(&unknown));
         let read = read(known, Proof::Digest);
-        assert!(matches!(read, Ok(Read::Account(_, Some(presentity))) if presentity.tenant == "acme"));
+        assert_matches!(read, Ok(Read::Account(_, Some(presentity))) if presentity.tenant == "acme");
     }
 
     #[test]

@@ -456,7 +456,7 @@ fn key_prefix(request: &AuthorisationRequest) -> String {
 }
 
 fn read(body: &[u8]) -> Result<Value, BillingFailure> {
-    let body = body.strip_prefix(BYTE_ORDER_MARK).unwrap_or(body);
+    let body = body.trim_prefix(BYTE_ORDER_MARK);
     serde_json::from_slice(body)
         .map_err(|error| BillingFailure::Bad(format!("the answer is not JSON: {error}")))
 }

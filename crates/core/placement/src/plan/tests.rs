@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use super::*;
 use crate::topology::{MAX_GROUPS, Member, MembersVersion, TopologyChange, Withdrawal};
 use crate::{ClusterId, SlotTable};
@@ -234,7 +236,7 @@ fn a_move_delays_the_next_one_unless_it_waits_for_a_silent_member() {
     assert_eq!(cluster.next_step(), None);
 
     cluster.silent.insert(taker);
-    assert!(matches!(cluster.next_step(), Some(Step::Place(other, _)) if other != group));
+    assert_matches!(cluster.next_step(), Some(Step::Place(other, _)) if other != group);
 }
 
 #[test]

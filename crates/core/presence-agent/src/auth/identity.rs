@@ -323,6 +323,8 @@ pub(crate) fn realm<'a>(
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use presence::time::Timestamp;
     use sip::{Instant, MessageLimits, Secret};
 
@@ -380,7 +382,7 @@ mod tests {
         let weak = authenticator().claim(&request(&nonce, "MD5"), REALM, now());
         let strong = authenticator().claim(&request(&nonce, "SHA-256"), REALM, now());
 
-        assert!(matches!(weak, Err(Refusal::Challenge(_))));
+        assert_matches!(weak, Err(Refusal::Challenge(_)));
         assert_eq!(strong.map(|claim| claim.account).ok(), Some("bob@lab.test".to_owned()));
     }
 

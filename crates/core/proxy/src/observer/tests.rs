@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::net::SocketAddr;
 
 use sip::{MessageLimits, Transport};
@@ -706,7 +707,7 @@ fn a_phone_that_removes_all_its_contacts_is_reported() {
 
     let ObserverReport { key, change, .. } = lab.observer.poll_report().unwrap();
     lab.observer.confirmed(key, lab.now);
-    assert!(matches!(change, ObservedChange::Binding { contact, .. } if contact == "*"));
+    assert_matches!(change, ObservedChange::Binding { contact, .. } if contact == "*");
     assert_eq!(lab.observer.poll_timeout(), None);
 }
 
@@ -734,7 +735,7 @@ fn a_binding_of_the_upstream_is_reported_rarely_and_its_end_at_once() {
 
     lab.pass(2 * MINUTE);
     let expired = lab.observer.poll_report().map(|report| report.change);
-    assert!(matches!(expired, Some(ObservedChange::Binding { expires: Duration::ZERO, .. })), "{expired:?}");
+    assert_matches!(expired, Some(ObservedChange::Binding { expires: Duration::ZERO, .. }));
 }
 
 #[test]

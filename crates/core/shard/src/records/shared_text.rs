@@ -79,7 +79,7 @@ impl Routes {
     }
 
     pub fn values(&self) -> impl Iterator<Item = &str> {
-        self.0.lines().map(|line| line.strip_prefix(ROUTE).unwrap_or(line))
+        self.0.lines().map(|line| line.trim_prefix(ROUTE))
     }
 }
 

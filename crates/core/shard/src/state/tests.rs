@@ -8,6 +8,8 @@ mod name_migration;
 mod owners;
 mod split;
 
+use std::assert_matches;
+
 use super::*;
 use crate::records::*;
 
@@ -109,7 +111,7 @@ fn a_dialog_that_is_too_long_leaves_no_records() {
 
     let applied = shard.apply(Kind::Subscribe(fields), Position::new(1, 0), Timestamp(0));
 
-    assert!(matches!(applied.outcome, Outcome::Refused(CommandRefusal::Malformed(_))), "{applied:?}");
+    assert_matches!(applied.outcome, Outcome::Refused(CommandRefusal::Malformed(_)), "{applied:?}");
     assert_eq!(shard.presentities().count(), 0);
 }
 
@@ -139,7 +141,7 @@ fn a_repeat_of_a_removal_is_recognised_for_64_seconds() {
     let too_late = shard.apply(publish(2, &tag, "", 0), at(6), Timestamp(64_000));
 
     assert_eq!(repeat.outcome, removed.outcome);
-    assert!(matches!(too_late.outcome, Outcome::Refused(CommandRefusal::TagUnmatched(_))));
+    assert_matches!(too_late.outcome, Outcome::Refused(CommandRefusal::TagUnmatched(_)));
 }
 
 #[test]
@@ -261,7 +263,7 @@ fn a_refresh_between_the_lifetime_and_its_expire_is_accepted_from_level_3_on() {
     });
 
     assert_eq!(outcomes[0], Outcome::Refused(CommandRefusal::UnknownSubscription));
-    assert!(matches!(outcomes[1], Outcome::Subscribed { .. }), "{outcomes:?}");
+    assert_matches!(outcomes[1], Outcome::Subscribed { .. }, "{outcomes:?}");
 }
 
 #[test]
@@ -411,7 +413,7 @@ fn a_presentity_has_a_limited_number_of_publications() {
 
     let one_more = shard.apply(publish(200, "", "open", 60), at(100), Timestamp(0));
 
-    assert!(matches!(one_more.outcome, Outcome::Refused(CommandRefusal::TooMany(..))));
+    assert_matches!(one_more.outcome, Outcome::Refused(CommandRefusal::TooMany(..)));
 }
 
 #[test]

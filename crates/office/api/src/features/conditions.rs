@@ -1,8 +1,6 @@
 //! ETags and the conditions of writes over HTTP. The revision of a document is its log position; that of a person is a version of the
 //! catalogue.
 
-use std::convert::Infallible;
-
 use axum::Json;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
@@ -68,9 +66,9 @@ impl Conditional {
 }
 
 impl<S: Sync> FromRequestParts<S> for Conditional {
-    type Rejection = Infallible;
+    type Rejection = !;
 
-    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Conditional, Infallible> {
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Conditional, !> {
         Ok(Conditional(Precondition::read(&parts.headers)))
     }
 }

@@ -167,6 +167,8 @@ impl Sight {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -175,9 +177,7 @@ mod tests {
 
         let own = seen(&acme, "active", "anna@acme.test");
 
-        assert!(
-            matches!(own, SeenPerson::Visible(main, tile) if main.as_str() == "anna@acme.test" && tile.name == "Anna Berg")
-        );
+        assert_matches!(own, SeenPerson::Visible(main, tile) if main.as_str() == "anna@acme.test" && tile.name == "Anna Berg");
         assert_eq!(seen(&acme, "active", "sip:anna@globex.test"), SeenPerson::Hidden);
     }
 
@@ -185,9 +185,7 @@ mod tests {
     fn open_reading_shows_no_name() {
         let shown = seen(&Sight::Open, "active", "anna@acme.test");
 
-        assert!(
-            matches!(shown, SeenPerson::Visible(_, tile) if tile.name.is_empty() && tile.status == "away")
-        );
+        assert_matches!(shown, SeenPerson::Visible(_, tile) if tile.name.is_empty() && tile.status == "away");
     }
 
     #[test]
@@ -195,10 +193,10 @@ mod tests {
         let all =
             ["active", "pending", "rejected", ""].map(|state| seen(&Sight::Rules, state, "anna@acme.test"));
 
-        assert!(matches!(
+        assert_matches!(
             all,
             [SeenPerson::Visible(..), SeenPerson::Pending(_), SeenPerson::Hidden, SeenPerson::Hidden]
-        ));
+        );
     }
 
     fn seen(sight: &Sight, state: &str, owner: &str) -> SeenPerson {

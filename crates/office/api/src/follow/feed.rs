@@ -4,7 +4,6 @@
 //! the window of the connection that all calls to that manager share. If the stream breaks, the task continues at the next manager.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -170,7 +169,7 @@ impl Receiver {
     }
 
     /// Reads a stream until it breaks.
-    async fn receive(&mut self, opened: Option<TileStream>) -> Result<Infallible, Status> {
+    async fn receive(&mut self, opened: Option<TileStream>) -> Result<!, Status> {
         let mut stream = match opened {
             Some(stream) => stream,
             None => {

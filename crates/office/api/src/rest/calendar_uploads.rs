@@ -75,7 +75,6 @@ fn busy() -> ApiError {
 
 #[cfg(test)]
 mod tests {
-    use std::convert::Infallible;
 
     use axum::body::Body;
     use axum::http::HeaderMap;
@@ -86,7 +85,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_body_of_unknown_length_is_refused_at_the_limit() {
-        let chunked = Body::from_stream(stream::repeat(Ok::<_, Infallible>(vec![b'x'; 65_536])).take(99));
+        let chunked = Body::from_stream(stream::repeat(Ok::<_, !>(vec![b'x'; 65_536])).take(99));
 
         let refusal =
             CalendarUploads::new(2 << 20).files.receive(&HeaderMap::new(), chunked).await.err().unwrap();

@@ -1,6 +1,5 @@
 //! `POST /v1/people/import`, which limits the time of each of its steps and not that of the request.
 
-use std::convert::Infallible;
 use std::mem::take;
 
 use axum::body::Body;
@@ -138,6 +137,6 @@ fn with_progress(import: Import, planned: Imported) -> Response {
         ))
     });
     let all = stream::iter([ImportLine::Progress { stored: 0, total }]).chain(progress);
-    let body = Body::from_stream(all.map(|line| Ok::<_, Infallible>(lines([line].into_iter()))));
+    let body = Body::from_stream(all.map(|line| Ok::<_, !>(lines([line].into_iter()))));
     ([(header::CONTENT_TYPE.as_str(), NDJSON), crate::rest::events::UNBUFFERED], body).into_response()
 }

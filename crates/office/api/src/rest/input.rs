@@ -158,7 +158,7 @@ pub fn utf_8<T>(body: Sent<T>) -> ApiResult<Bytes> {
         let error = format!("the body is not UTF-8 at byte {}", error.valid_up_to());
         return Err(ApiError::bad_request(error, "save it as UTF-8 and send it again"));
     }
-    Ok(body.slice_ref(body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(&body)))
+    Ok(body.slice_ref(body.trim_prefix(b"\xef\xbb\xbf")))
 }
 
 /// Reads the moment in a field or parameter. Returns milliseconds since 1970; an earlier time is 0.

@@ -3,7 +3,6 @@
 //! Routes and handlers use paths without it. Links, redirects and the cookie of the pages add [`BasePath::current`]. That is a value of
 //! the request's task, because pages of refusals are rendered by `IntoResponse`, which has no access to the request.
 
-use std::convert::Infallible;
 use std::fmt;
 use std::sync::Arc;
 
@@ -43,9 +42,9 @@ pub enum BadBasePath {
 }
 
 impl<S: Sync> FromRequestParts<S> for BaseUrl {
-    type Rejection = Infallible;
+    type Rejection = !;
 
-    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<BaseUrl, Infallible> {
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<BaseUrl, !> {
         let host = parts.headers.get(header::HOST).and_then(|host| Authority::try_from(host.as_bytes()).ok());
         let scheme = if parts.extensions.get::<Https>().is_some() { "https" } else { "http" };
         let origin = host.as_ref().or(parts.uri.authority()).map(|host| format!("{scheme}://{host}"));

@@ -6,7 +6,6 @@
 //! idle connections closed early. HTTP/2 clients (gRPC) lose no call, because GOAWAY contains the last accepted call,
 //! so their idle connections are closed sooner.
 
-use std::convert::Infallible;
 use std::io::{self, Cursor};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -130,7 +129,7 @@ async fn http1<I, S>(
 ) -> hyper::Result<()>
 where
     I: hyper::rt::Read + hyper::rt::Write + Unpin,
-    S: Service<hyper::Request<Incoming>, Response = hyper::Response<Busy>, Error = Infallible>,
+    S: Service<hyper::Request<Incoming>, Response = hyper::Response<Busy>, Error = !>,
 {
     let served = http1::Builder::new()
         .timer(TokioTimer::new())
@@ -152,7 +151,7 @@ where
 async fn http2<I, S>(io: I, service: S, busy: &Arc<()>, shutdown: &CancellationToken) -> hyper::Result<()>
 where
     I: hyper::rt::Read + hyper::rt::Write + Unpin,
-    S: Service<hyper::Request<Incoming>, Response = hyper::Response<Busy>, Error = Infallible>,
+    S: Service<hyper::Request<Incoming>, Response = hyper::Response<Busy>, Error = !>,
     S::Future: Send + 'static,
 {
     let served = http2::Builder::new(TokioExecutor::new())

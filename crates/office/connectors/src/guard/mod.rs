@@ -217,6 +217,8 @@ pub fn normalized(domain: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn networks(networks: &[&str]) -> Vec<IpNet> {
@@ -316,7 +318,7 @@ mod tests {
             ".",
         ] {
             let refusal = guard.check_url(&format!("http://{host}/")).unwrap_err();
-            assert!(matches!(refusal, Forbidden::Spelling(_) | Forbidden::NotHttp), "{host}: {refusal}");
+            assert_matches!(refusal, Forbidden::Spelling(_) | Forbidden::NotHttp, "{host}: {refusal}");
         }
     }
 

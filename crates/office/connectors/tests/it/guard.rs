@@ -1,5 +1,6 @@
 //! The guarded client. 127.0.0.1 is permitted; 127.0.0.2 is the inner address that must not be reached.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -60,7 +61,7 @@ async fn the_connection_is_opened_to_the_address_that_was_checked() {
     // The name has another address when it is looked up for the next connection.
     let second = client.send(get(&url), LIMITS).await;
 
-    assert!(matches!(second, Err(RequestFailure::Forbidden(_))), "{second:?}");
+    assert_matches!(second, Err(RequestFailure::Forbidden(_)));
     assert!(inner.is_quiet());
 }
 
@@ -93,7 +94,7 @@ async fn a_certificate_must_be_valid_for_the_name_and_not_the_address() {
     assert_eq!(exchange(&client, &format!("https://calendar.test:{port}/"), &mut server).await, 200);
     let by_address = client.send(get(&format!("https://127.0.0.1:{port}/")), LIMITS).await;
 
-    assert!(matches!(by_address, Err(RequestFailure::Unanswered(why)) if why.contains("another name")));
+    assert_matches!(by_address, Err(RequestFailure::Unanswered(why)) if why.contains("another name"));
 }
 
 #[tokio::test]
@@ -177,7 +178,7 @@ async fn a_redirect_is_returned_and_its_target_is_checked_like_any_url() {
     assert_eq!(reply.status, StatusCode::FOUND);
     let followed = client.send(get(reply.headers["location"].to_str().unwrap()), LIMITS).await;
 
-    assert!(matches!(followed, Err(RequestFailure::Forbidden(_))));
+    assert_matches!(followed, Err(RequestFailure::Forbidden(_)));
     assert!(inner.is_quiet());
 }
 

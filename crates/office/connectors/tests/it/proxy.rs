@@ -1,5 +1,6 @@
 //! The guarded client behind a forward proxy. 127.0.0.1 is permitted; 127.0.0.2 is the inner address that must not be reached.
 
+use std::assert_matches;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -72,11 +73,9 @@ async fn neither_a_name_nor_a_redirect_leads_through_the_proxy_to_an_inner_serve
             server.next().await.answer_with(302, &[("location", &url)], "");
         });
 
-        assert!(
-            matches!(
-                (asked, redirected),
-                (Err(RequestFailure::Forbidden(_)), Err(RequestFailure::Forbidden(_)))
-            ),
+        assert_matches!(
+            (asked, redirected),
+            (Err(RequestFailure::Forbidden(_)), Err(RequestFailure::Forbidden(_))),
             "{host}"
         );
     }

@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -25,10 +26,7 @@ async fn status_lists_an_unreachable_manager_beside_one_that_answers() {
     assert_eq!((&first["address"], &first["reachable"]), (&json!(dead.address), &json!(false)));
     assert!(first["error"].as_str().unwrap().contains("refused"), "{first}");
     assert_eq!((&second["reachable"], &second["status"]["name"]), (&json!(true), &json!("m2")));
-    assert!(
-        matches!(second["status"]["groups"][0]["role"].as_str(), Some("leader" | "follower")),
-        "{second}"
-    );
+    assert_matches!(second["status"]["groups"][0]["role"].as_str(), Some("leader" | "follower"), "{second}");
 }
 
 #[tokio::test]

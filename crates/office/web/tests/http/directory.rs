@@ -1,5 +1,6 @@
 //! The routes of people, imports, tenants, sessions and the audit log.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use http_api::json::ImportLine;
@@ -249,14 +250,10 @@ async fn an_import_reports_its_progress_and_an_interruption() {
         .fail("People/Import", Fault::Answer(vec![plan.encode_to_vec()], Status::unavailable("no leader")));
     let broken = lines().await;
 
-    assert!(
-        matches!(&done[..], [ImportLine::Progress { stored: 0, total: 1 }, .., ImportLine::Done(end)] if end.stored == 1),
-        "{done:?}"
-    );
-    assert!(
-        matches!(broken.last(), Some(ImportLine::Failed(end)) if end.hint.contains("may be stored") && end.error.contains("0 of 1 people")),
-        "{broken:?}"
-    );
+    assert_matches!(&done[..], [ImportLine::Progress { stored: 0, total: 1 }, .., ImportLine::Done(end)] if end.stored == 1,
+        "{done:?}");
+    assert_matches!(broken.last(), Some(ImportLine::Failed(end)) if end.hint.contains("may be stored") && end.error.contains("0 of 1 people"),
+        "{broken:?}");
 }
 
 #[tokio::test]

@@ -1,5 +1,7 @@
 //! The web pages, as a browser uses them.
 
+use std::assert_matches;
+
 use tokio::time::timeout;
 use web::{Rates, Rights};
 
@@ -218,7 +220,7 @@ async fn the_own_form_without_a_status_saves_only_the_note() {
 
     assert_eq!(location(&saved), "/me?done=note");
     let changes = manager.changes().await;
-    assert!(matches!(&changes[..], [only] if only.starts_with("alice portal:note")), "{changes:?}");
+    assert_matches!(&changes[..], [only] if only.starts_with("alice portal:note"), "{changes:?}");
 }
 
 #[tokio::test]

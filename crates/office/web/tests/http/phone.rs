@@ -1,5 +1,7 @@
 //! SIP requests that reach a manager as those of a trusted peer do through a dispatcher.
 
+use std::assert_matches;
+
 use test_kit::{Phone, SipRequest};
 
 use crate::manager::TestManager;
@@ -30,7 +32,7 @@ impl TestManager {
         // The phone blocks its thread, and the manager may need the test's thread to answer.
         let sending = tokio::task::spawn_blocking(move || (phone.request(&request), phone));
         let (response, phone) = sending.await.unwrap();
-        assert!(matches!(response.status(), Some(200..300)), "{method}: {}", response.reason());
+        assert_matches!(response.status(), Some(200..300), "{method}: {}", response.reason());
         // The task keeps the phone until the end of the test.
         tokio::spawn(async move {
             let _phone = phone;

@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::sync::Arc;
 
 use web::{ApiConfig, ApiStartError, Rights, Web};
@@ -65,5 +66,5 @@ async fn a_port_in_use_is_refused_by_name() {
     );
     let short = vec![token("s3cret", Rights::Everything)];
     let short = Web::bind(ApiConfig { tokens: short, ..config(&["127.0.0.1:1"]) }).await;
-    assert!(matches!(short.err(), Some(ApiStartError::BadToken(_))));
+    assert_matches!(short.err(), Some(ApiStartError::BadToken(_)));
 }

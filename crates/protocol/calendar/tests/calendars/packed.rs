@@ -1,5 +1,6 @@
 //! Compressed files, and the limit of their size.
 
+use std::assert_matches;
 use std::io::{Cursor, Write};
 
 use calendar::{BadCalendar, BusyQuery};
@@ -32,7 +33,7 @@ fn a_compressed_calendar_that_broke_off_is_refused() {
     for file in [gzip(&meeting(8)), zip(&[("a.ics", &meeting(8))])] {
         let refusal = days("2026-03-30", "2026-03-30").read(&file[..file.len() / 2]);
 
-        assert!(matches!(refusal, Err(BadCalendar::Compressed(_))), "{refusal:?}");
+        assert_matches!(refusal, Err(BadCalendar::Compressed(_)));
     }
 }
 

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use proptest::prelude::*;
 use proptest::test_runner::{RngAlgorithm, RngSeed};
 
@@ -381,7 +383,7 @@ fn the_parts_of_a_document_have_limits() {
     ] {
         assert!(CallRules::parse(document(limit).as_bytes()).is_ok());
         let refusal = CallRules::parse(document(limit + 16).as_bytes()).unwrap_err();
-        assert!(matches!(refusal, BadRules::TooMany { limit: named, .. } if named == limit), "{refusal}");
+        assert_matches!(refusal, BadRules::TooMany { limit: named, .. } if named == limit, "{refusal}");
     }
     let padded = |length: usize| format!("{}{{}}", " ".repeat(length - 2));
     assert!(CallRules::parse_for(padded(CallRules::MAX_BYTES).as_bytes(), &["100"]).is_ok());
@@ -400,7 +402,7 @@ fn what_is_accepted_can_be_stored_and_read_again() {
 
     let refusal = CallRules::parse_for(document.as_bytes(), &["100"]).unwrap_err();
 
-    assert!(matches!(refusal, BadRules::TooLarge(_)), "{refusal}");
+    assert_matches!(refusal, BadRules::TooLarge(_), "{refusal}");
 }
 
 /// The same cases in every run.

@@ -36,7 +36,7 @@ impl Account {
 
     /// Reads `101@acme.example`, with or without `sip:`.
     pub fn parse(text: &str) -> Option<Account> {
-        let (user, host) = text.strip_prefix("sip:").unwrap_or(text).split_once('@')?;
+        let (user, host) = text.trim_prefix("sip:").split_once('@')?;
         Account::new(user, host)
     }
 

@@ -69,7 +69,7 @@ fn named(label: &str, bytes: &[u8]) -> Result<&'static Encoding, BadDocument> {
 /// Returns the range of the encoding's name in the XML declaration.
 fn declared(bytes: &[u8]) -> Option<Range<usize>> {
     const MARK: &[u8] = b"\xEF\xBB\xBF";
-    bytes.strip_prefix(MARK).unwrap_or(bytes).strip_prefix(b"<?xml")?;
+    bytes.trim_prefix(MARK).strip_prefix(b"<?xml")?;
     let end = bytes.windows(2).position(|pair| pair == b"?>")?;
     let declaration = &bytes[..end];
     let name = declaration.windows(8).position(|word| word == b"encoding")?;
@@ -80,6 +80,8 @@ fn declared(bytes: &[u8]) -> Option<Range<usize>> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn declaring(label: &str, note: &str) -> String {
@@ -100,7 +102,7 @@ mod tests {
     fn utf_8_is_left_as_it_is() {
         for document in [declaring("UTF-8", "ü"), declaring("utf-8", "ü"), "<a>ü</a>".into(), "a?>".into()]
         {
-            assert!(matches!(to_utf8(document.as_bytes(), None), Ok(Cow::Borrowed(_))), "{document}");
+            assert_matches!(to_utf8(document.as_bytes(), None), Ok(Cow::Borrowed(_)), "{document}");
         }
     }
 

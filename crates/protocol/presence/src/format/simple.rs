@@ -30,7 +30,7 @@ impl Simple {
             Simple::AnyUri => is_uri(text),
             Simple::Boolean => matches!(text, "true" | "false" | "0" | "1"),
             Simple::DateTime => is_date_time(text),
-            Simple::Integer => is_integer(text.strip_prefix('-').unwrap_or(text)),
+            Simple::Integer => is_integer(text.trim_prefix('-')),
             Simple::PositiveInteger => is_integer(text) && text.bytes().any(|digit| digit != b'0'),
             Simple::Language => is_language(text),
             Simple::ActiveIdle => matches!(text, "active" | "idle"),
@@ -179,7 +179,7 @@ fn is_authority(text: &str) -> bool {
         Some(None) => ("[", ""),
         None => host.split_at(host.find(':').unwrap_or(host.len())),
     };
-    let port = port.strip_prefix(':').unwrap_or(port);
+    let port = port.trim_prefix(':');
     !host.contains(['[', ']']) && port.len() <= 5 && port.bytes().all(|digit| digit.is_ascii_digit())
 }
 

@@ -19,7 +19,7 @@ pub fn read<'a>(bytes: &'a [u8], limits: &DocumentLimits) -> Result<Markup<'a>, 
         return Err(BadDocument::TooLarge(limits.bytes));
     }
     let text = std::str::from_utf8(bytes).map_err(|_| BadDocument::NotUtf8)?;
-    let text = text.strip_prefix('\u{FEFF}').unwrap_or(text);
+    let text = text.trim_prefix('\u{FEFF}');
     if let Some(at) = lexis::illegal_character(text) {
         return Err(BadDocument::NotWellFormed { at, what: "a character that XML does not allow" });
     }
@@ -344,6 +344,8 @@ fn outside(at: usize) -> BadDocument {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn refusal(document: &str) -> BadDocument {
@@ -419,7 +421,7 @@ mod tests {
             "<a>&#;</a>",
             "<a/ b=\"\">",
         ] {
-            assert!(matches!(refusal(document), BadDocument::NotWellFormed { .. }), "{document}");
+            assert_matches!(refusal(document), BadDocument::NotWellFormed { .. }, "{document}");
         }
     }
 
@@ -440,7 +442,7 @@ mod tests {
             "<a xmlns=\"urn:a\" xmlns=\"urn:a\"/>",
             "<a xmlns:b=\"urn:a\" xmlns:c=\"urn:&#97;\" b:d=\"\" c:d=\"\"/>",
         ] {
-            assert!(matches!(refusal(document), BadDocument::DuplicateAttribute(_)), "{document}");
+            assert_matches!(refusal(document), BadDocument::DuplicateAttribute(_), "{document}");
         }
     }
 

@@ -26,8 +26,7 @@ pub(super) fn document(ruleset: &Ruleset) -> String {
 
 /// Returns whether the document has the form in which Vedette writes rules of its own.
 pub(super) fn is_own_form(document: &[u8]) -> bool {
-    let lines =
-        std::str::from_utf8(document).ok().and_then(|text| text.strip_prefix(START)?.strip_suffix(END));
+    let lines = std::str::from_utf8(document).ok().and_then(|text| text.strip_circumfix(START, END));
     let is_rule = |line: &str| line.starts_with("<cr:rule id=\"") && line.ends_with("</cr:rule>\n");
     lines.is_some_and(|lines| lines.split_inclusive('\n').all(is_rule))
 }

@@ -1,5 +1,6 @@
 //! No input causes a panic or much work.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 use presence::compositor::{Contribution, compose};
@@ -62,7 +63,7 @@ fn another_root_another_namespace_and_no_namespace_are_refused() {
         "<presence xmlns='jabber:client' from='a'/>",
         "<p:tuple xmlns:p='urn:ietf:params:xml:ns:pidf'/>",
     ] {
-        assert!(matches!(refused(document), BadDocument::NotPresence(_)), "{document}");
+        assert_matches!(refused(document), BadDocument::NotPresence(_), "{document}");
     }
     let prefixed = format!("<p:presence xmlns:p='{PIDF}'/>");
     assert!(Document::parse(prefixed.as_bytes(), &DocumentLimits::default()).is_ok());
@@ -75,7 +76,7 @@ fn an_extension_that_must_be_understood_is_refused_if_it_is_unknown() {
         "<x:a xmlns:p='urn:ietf:params:xml:ns:pidf' p:mustUnderstand='1'/>",
         "<tuple id='a'><status><x:a><x:b mustUnderstand=' true '/></x:a></status></tuple>",
     ] {
-        assert!(matches!(refused(&presence(insistent)), BadDocument::NotUnderstood(_)), "{insistent}");
+        assert_matches!(refused(&presence(insistent)), BadDocument::NotUnderstood(_), "{insistent}");
     }
     for modest in ["<x:a mustUnderstand='false'/>", "<x:a x:mustUnderstand='true'/>"] {
         assert!(Document::parse(presence(modest).as_bytes(), &DocumentLimits::default()).is_ok(), "{modest}");

@@ -241,6 +241,8 @@ impl<T> Transaction<T> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::wire::MessageLimits;
 
@@ -368,7 +370,7 @@ mod tests {
         transactions.handle_timeout(Instant(START.0 + 20_000));
 
         assert_eq!(transactions.poll_output(), Some(ClientOutput::Slow(&"watcher")));
-        assert!(matches!(transactions.poll_output(), Some(ClientOutput::Retransmit(..))));
+        assert_matches!(transactions.poll_output(), Some(ClientOutput::Retransmit(..)));
         assert_eq!(transactions.poll_output(), None);
         assert_eq!(transactions.poll_timeout(), Some(Instant(START.0 + 21_000)));
     }

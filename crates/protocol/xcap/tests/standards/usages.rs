@@ -1,5 +1,7 @@
 //! Valid and invalid documents of each usage: RFC 4826, RFC 5025, RFC 4827, and what clients store.
 
+use std::assert_matches;
+
 use xcap::{Usage, XcapRefusal};
 
 use crate::{changed, get, put, target};
@@ -262,7 +264,7 @@ fn references_have_the_form_that_the_standard_demands() {
     ] {
         let refusal = put(None, &uri(usage), &document.replacen(from, to, 1)).unwrap_err();
 
-        assert!(matches!(refusal, XcapRefusal::Constraint(_)), "{to}: {refusal:?}");
+        assert_matches!(refusal, XcapRefusal::Constraint(_), "{to}: {refusal:?}");
     }
 }
 

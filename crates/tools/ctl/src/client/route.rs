@@ -73,6 +73,8 @@ async fn connect_directly(connector: StreamConnector, uri: Uri) -> Result<Stream
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use test_authority::Authority;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -101,7 +103,7 @@ mod tests {
 
         for unusable in ["other.crt", "missing.crt"] {
             let failure = ask(unusable).await.unwrap_err();
-            assert!(matches!(&failure, Failure::Usage(text) if text.contains("--api-ca")), "{failure}");
+            assert_matches!(&failure, Failure::Usage(text) if text.contains("--api-ca"), "{failure}");
         }
         assert_eq!(ask("ca.crt").await.unwrap(), 7);
     }

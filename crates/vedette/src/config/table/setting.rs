@@ -193,8 +193,7 @@ impl Setting {
             notes.push("A change needs no restart.".to_owned());
         }
         let notes = notes.join(" ");
-        let mut lines: Vec<&str> =
-            self.help.iter().map(|line| line.strip_prefix(' ').unwrap_or(line)).collect();
+        let mut lines: Vec<&str> = self.help.iter().map(|line| line.trim_prefix(' ')).collect();
         if !notes.is_empty() {
             lines.push(&notes);
         }

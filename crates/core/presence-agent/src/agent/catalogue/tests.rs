@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -116,18 +117,19 @@ fn a_narrowing_write_succeeds_only_after_the_reachable_groups_have_recorded_it()
 
     assert_eq!(managers.ask(HOME, write()), ApiReply::Unknown);
     assert_eq!(managers.ask(HOME, write()), ApiReply::Unknown, "also its repeat");
-    assert!(
-        matches!(set_eve(&mut managers, v1::Person::default()), ApiReply::CatalogueAt(_)),
+    assert_matches!(
+        set_eve(&mut managers, v1::Person::default()),
+        ApiReply::CatalogueAt(_),
         "it narrows nothing"
     );
     let unchanged = ChangeCatalogue { changes: Vec::new(), audit: Vec::new(), write: Write::internal() };
     assert_eq!(managers.ask(HOME, ApiRequest::ChangeCatalogue(unchanged)), ApiReply::Unknown);
     managers.lab.lost = Some(USERS);
-    assert!(matches!(managers.ask(HOME, write()), ApiReply::Done(_)));
+    assert_matches!(managers.ask(HOME, write()), ApiReply::Done(_));
 
     managers.lab.lost = None;
     managers.paused.clear();
-    assert!(matches!(managers.ask(HOME, write()), ApiReply::Done(_)));
+    assert_matches!(managers.ask(HOME, write()), ApiReply::Done(_));
     let recorded = managers.agents[&(ONE, USERS)].shard.recorded_rights();
     assert_eq!(recorded, managers.agents[&(ONE, HOME)].shard.catalogue().rights());
 }
@@ -374,5 +376,5 @@ fn publish(managers: &mut TwoManagers, note: &str) {
         credentials: None,
         write: Write::internal(),
     };
-    assert!(matches!(managers.ask(USERS, ApiRequest::SetSource(change)), ApiReply::Done(_)));
+    assert_matches!(managers.ask(USERS, ApiRequest::SetSource(change)), ApiReply::Done(_));
 }

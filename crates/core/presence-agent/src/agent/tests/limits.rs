@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 use placement::Slot;
@@ -180,13 +181,13 @@ fn during_a_shortage_existing_state_can_be_refreshed_changed_and_removed_but_not
 #[test]
 fn during_a_shortage_programs_can_change_and_remove_sources_but_not_add_them() {
     let mut manager = Manager::start(config(true), None);
-    assert!(matches!(manager.set_source("portal", Some(Status::Away)), ApiReply::Done(_)));
+    assert_matches!(manager.set_source("portal", Some(Status::Away)), ApiReply::Done(_));
 
     manager.agent.set_shortage(Some(Bound::Memory));
 
     assert_eq!(manager.set_source("calendar", Some(Status::Away)), ApiReply::Short(Bound::Memory));
-    assert!(matches!(manager.set_source("portal", Some(Status::Available)), ApiReply::Done(_)));
-    assert!(matches!(manager.set_source("portal", None), ApiReply::Done(_)));
+    assert_matches!(manager.set_source("portal", Some(Status::Available)), ApiReply::Done(_));
+    assert_matches!(manager.set_source("portal", None), ApiReply::Done(_));
 }
 
 #[test]

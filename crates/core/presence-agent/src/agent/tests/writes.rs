@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use document_kinds::DocumentKind;
 use placement::PresentityKey;
 use presence::position::Position;
@@ -51,12 +53,9 @@ fn a_change_beyond_the_limit_of_pending_requests_is_refused_and_counted() {
 
     agent.handle_api(TICKET, ApiRequest::SetSource(change("alice", "alicepw")), now());
 
-    assert!(matches!(agent.poll_output(), Some(AgentOutput::Metric(MetricEvent::Full(Bound::Pending)))));
+    assert_matches!(agent.poll_output(), Some(AgentOutput::Metric(MetricEvent::Full(Bound::Pending))));
     let reply = agent.poll_output();
-    assert!(
-        matches!(reply, Some(AgentOutput::Reply { reply: ApiReply::Unavailable(Cause::Overloaded), .. })),
-        "{reply:?}"
-    );
+    assert_matches!(reply, Some(AgentOutput::Reply { reply: ApiReply::Unavailable(Cause::Overloaded), .. }));
 }
 
 #[test]
@@ -64,7 +63,7 @@ fn a_password_is_checked_against_the_ha1_of_billing() {
     let ha1_sha256 = ha1(Algorithm::Sha256, "alice", "lab.test", "alicepw");
     let verify = Authorisation { decision: BillingDecision::Verify, ha1_sha256, ..Authorisation::allowed() };
 
-    assert!(matches!(outcome("alice", "alicepw", verify.clone()), AgentOutput::Propose { .. }));
+    assert_matches!(outcome("alice", "alicepw", verify.clone()), AgentOutput::Propose { .. });
     assert_eq!(reply(&outcome("alice", "wrong", verify)), Some(&ApiReply::WrongCredentials));
 }
 
@@ -72,10 +71,10 @@ fn a_password_is_checked_against_the_ha1_of_billing() {
 fn billing_without_ha1s_decides_whether_a_program_may_change_a_source() {
     let says = |decision, status| Authorisation { decision, status, ..Authorisation::allowed() };
 
-    assert!(matches!(
+    assert_matches!(
         outcome("alice", "alicepw", says(BillingDecision::Allow, 0)),
         AgentOutput::Propose { .. }
-    ));
+    );
     assert_eq!(
         reply(&outcome("alice", "x", says(BillingDecision::Deny, 401))),
         Some(&ApiReply::WrongCredentials)
@@ -128,8 +127,8 @@ fn an_account_may_log_in_with_each_of_its_addresses_and_change_only_itself() {
         outcome("100", "pw", Authorisation { identity, ..Authorisation::allowed() })
     };
 
-    assert!(matches!(of("alice@lab.test"), AgentOutput::Propose { .. }));
-    assert!(matches!(reply(&of("bob@lab.test")), Some(ApiReply::Denied(_))));
+    assert_matches!(of("alice@lab.test"), AgentOutput::Propose { .. });
+    assert_matches!(reply(&of("bob@lab.test")), Some(ApiReply::Denied(_)));
 }
 
 #[test]
@@ -141,7 +140,7 @@ fn an_unlimited_lifetime_is_shortened_to_the_granted_one() {
     };
 
     let command = <v1::Command as prost::Message>::decode(command).unwrap();
-    assert!(matches!(command.kind, Some(Kind::SetSource(source)) if source.expires == 600));
+    assert_matches!(command.kind, Some(Kind::SetSource(source)) if source.expires == 600);
 }
 
 fn change(username: &str, password: &str) -> SetSource {

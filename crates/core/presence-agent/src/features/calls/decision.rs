@@ -358,6 +358,8 @@ fn response(
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::agent::testing::{Manager, config, now};
     use crate::api::{ApiReply, ApiTicket, SetDocument, SetSource, SourceState};
@@ -394,7 +396,7 @@ mod tests {
             now(),
         );
         manager.perform();
-        assert!(matches!(manager.replied, Some(ApiReply::Done(_))));
+        assert_matches!(manager.replied, Some(ApiReply::Done(_)));
         manager
     }
 
@@ -411,7 +413,7 @@ mod tests {
         let rings = Decision::Ring { if_busy: Some(target("201")), if_unanswered: None };
         assert_eq!(decide(Status::Available, rules), rings);
         let refused = decide(Status::DoNotDisturb, "{}");
-        assert!(matches!(&refused, Decision::Refuse { reason } if reason.contains("till 3")), "{refused:?}");
+        assert_matches!(&refused, Decision::Refuse { reason } if reason.contains("till 3"));
     }
 
     #[test]

@@ -224,6 +224,8 @@ fn answer(cx: &mut Context<'_>, number: CallNumber, question: WatchQuestion) {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::agent::driver::Input;
     use crate::agent::testing::{Manager, config, now};
@@ -302,7 +304,7 @@ mod tests {
             let before = replica.agent.applied();
             replica.receive(FromRouter::Call(number, RoutedCall::Watches(question.clone())));
 
-            assert!(matches!(replica.routed.pop(), Some(ToRouter::Answer(_, Ok(_)))));
+            assert_matches!(replica.routed.pop(), Some(ToRouter::Answer(_, Ok(_))));
             assert_eq!(replica.agent.applied() - before, reads);
         }
     }
@@ -324,7 +326,7 @@ mod tests {
             replica.agent.handle(Input::Router(call), held_down);
             replica.perform_at(held_down);
 
-            assert!(matches!(replica.routed.pop(), Some(ToRouter::Answer(_, Ok(_)))), "after {age:?}");
+            assert_matches!(replica.routed.pop(), Some(ToRouter::Answer(_, Ok(_))), "after {age:?}");
             assert_eq!(replica.agent.applied() - before, reads);
         }
     }

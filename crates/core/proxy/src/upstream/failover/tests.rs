@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use sip::Transport;
 
 use super::*;
@@ -160,10 +162,7 @@ fn a_server_that_timed_out_cannot_refuse_what_another_accepted() {
 
     let refused = failover.handle_response(Key(1), call(0, 486), at(4_200));
 
-    assert!(
-        matches!(refused, ResponseAction::Acknowledge { next_hop: NextHop { target: A, attempt: 0 }, .. }),
-        "{refused:?}"
-    );
+    assert_matches!(refused, ResponseAction::Acknowledge { next_hop: NextHop { target: A, attempt: 0 }, .. });
     assert_eq!(failover.handle_response(Key(1), call(1, 200), at(4_300)), ResponseAction::Pass);
 }
 

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use super::*;
 
 const HOUR: u64 = 3_600;
@@ -64,8 +66,8 @@ fn a_call_that_ran_during_the_backup_is_not_restored() {
 
 #[test]
 fn an_invalid_chunk_is_refused() {
-    assert!(matches!(founding(0, NOW).carry_over(Bytes::from_static(&[0xff])), Err(BadSnapshot::Chunk(_))));
-    assert!(matches!(founding(0, NOW).carry_over(Bytes::new()), Err(BadSnapshot::UnknownKind)));
+    assert_matches!(founding(0, NOW).carry_over(Bytes::from_static(&[0xff])), Err(BadSnapshot::Chunk(_)));
+    assert_matches!(founding(0, NOW).carry_over(Bytes::new()), Err(BadSnapshot::UnknownKind));
 }
 
 /// A cluster created `since_backup` seconds after the backup, at the Unix time `at`.

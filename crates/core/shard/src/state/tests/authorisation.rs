@@ -1,5 +1,7 @@
 //! Authorisation of watchers and limits of accounts.
 
+use std::assert_matches;
+
 use super::*;
 
 fn set_state(epoch: u32, state: v1::SubscriptionState) -> Kind {
@@ -141,5 +143,5 @@ fn a_subscription_whose_quota_was_counted_before_a_split_is_proposed_again() {
     let after = shard.apply(counted(1), at(2), Timestamp(0)).outcome;
 
     assert_eq!(before, Outcome::Refused(CommandRefusal::OutdatedId));
-    assert!(matches!(after, Outcome::Subscribed { .. }), "{after:?}");
+    assert_matches!(after, Outcome::Subscribed { .. });
 }

@@ -1,5 +1,6 @@
 //! The state of a lost cluster in a new one that is started from its backup.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use super::*;
@@ -23,7 +24,7 @@ fn a_watcher_keeps_its_dialog_and_gets_the_state_of_the_new_cluster() {
     assert!(subscription.epoch > only_subscription(&lost).epoch + 900, "{}", subscription.epoch);
     assert!(new.node(NodeId(9)).unwrap().may_be_due(SubscriptionId(id()), new.due_position(subscription)));
     let refreshed = new.apply(Kind::Subscribe(subscribe(3, 2, 600, 9)), at(INDEX + 2), FOUNDED);
-    assert!(matches!(refreshed.outcome, Outcome::Subscribed { .. }), "{refreshed:?}");
+    assert_matches!(refreshed.outcome, Outcome::Subscribed { .. }, "{refreshed:?}");
     let published = new.apply(publish(4, &tag, "closed", 600), at(INDEX + 3), FOUNDED);
     assert_ne!(tag_of(&published), tag);
 }

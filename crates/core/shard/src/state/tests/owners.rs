@@ -1,5 +1,7 @@
 //! The owners of subscriptions when managers start, fail and deliver.
 
+use std::assert_matches;
+
 use super::*;
 
 #[test]
@@ -95,7 +97,7 @@ fn a_takeover_of_a_restarted_node_has_no_effect() {
     let alone = shard.apply(take_over(2, 2, &[2]), at(5), Timestamp(0));
 
     assert_eq!((only_subscription(&shard).owner, void.effects), (NodeId(2), vec![]));
-    assert!(matches!(alone.outcome, Outcome::Refused(CommandRefusal::Malformed(_))));
+    assert_matches!(alone.outcome, Outcome::Refused(CommandRefusal::Malformed(_)));
 }
 
 #[test]

@@ -8,7 +8,6 @@
 
 mod event_id;
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use axum::http::HeaderMap;
@@ -73,7 +72,7 @@ pub async fn follow(
 
 /// Answers a program with server-sent events.
 pub fn response(events: impl Stream<Item = Event> + Send + 'static) -> Response {
-    let events = stream::iter([retry_event()]).chain(events).map(Ok::<_, Infallible>);
+    let events = stream::iter([retry_event()]).chain(events).map(Ok::<_, !>);
     let keep_alive = KeepAlive::new().interval(KEEP_ALIVE).text("alive");
     ([UNBUFFERED], Sse::new(events).keep_alive(keep_alive)).into_response()
 }

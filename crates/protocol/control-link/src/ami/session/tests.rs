@@ -1,5 +1,7 @@
 mod sharing;
 
+use std::assert_matches;
+
 use presence::document_summary::summarize;
 use presence::package;
 use presence::status::Status;
@@ -58,8 +60,9 @@ fn the_end_of_a_list_follows_its_states() {
         }
     }
 
-    assert!(
-        matches!(outputs[..], [SessionOutput::State { .. }, .., SessionOutput::Listed { .. }]),
+    assert_matches!(
+        outputs[..],
+        [SessionOutput::State { .. }, .., SessionOutput::Listed { .. }],
         "{outputs:?}"
     );
 }

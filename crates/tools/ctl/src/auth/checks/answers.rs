@@ -48,7 +48,7 @@ fn as_scripted<'a, T: PartialEq + std::fmt::Debug>(
     all(grants, "the account was never accepted", |_, response| {
         let found = found(response);
         let is_expected = found == expected;
-        is_expected.then_some(()).ok_or_else(|| format!("{found:?}, not {expected:?}"))
+        is_expected.ok_or_else(|| format!("{found:?}, not {expected:?}"))
     })
 }
 
@@ -82,7 +82,7 @@ pub fn denial_without_ha1(script: &Script, exchanges: &Exchanges) -> Outcome {
         let is_right = !has_ha1(response)
             || request.login.as_ref().is_some_and(is_own)
             || has_scripted_ha1s(script, request, response);
-        is_right.then_some(()).ok_or_else(|| "a DENY with the HA1 of another account".to_owned())
+        is_right.ok_or_else(|| "a DENY with the HA1 of another account".to_owned())
     })
 }
 
