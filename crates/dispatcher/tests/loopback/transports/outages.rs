@@ -101,8 +101,9 @@ impl Outage {
             };
             let columns = Vec::from_iter(row.split_whitespace());
             let number = |hex| u64::from_str_radix(hex, 16).unwrap();
-            // The timer is in hundredths of a second.
-            let wait = Duration::from_millis(10 * number(&columns[5][3..]));
+            // While the kernel retransmits, the row shows the timer of the keep-alive instead.
+            let Some(hundredths) = columns[5].strip_prefix("01:") else { continue };
+            let wait = Duration::from_millis(10 * number(hundredths));
             let count = number(columns[6]);
             if count > 0 && is_wanted(count, wait) {
                 return wait;
