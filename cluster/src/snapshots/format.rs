@@ -21,6 +21,9 @@ const NAME: &[u8] = MAGIC.split_at(7).0;
 const HEADER_LIMIT: u64 = 1024 * 1024;
 const BUFFER: usize = 256 * 1024;
 const SHORT: &str = "it ends too early";
+/// A sync of the log waits for the other writes to its disk. One sync at the end of a large snapshot would stop all commits for as long
+/// as the disk needs for the whole file, so the file is synced in steps of this size.
+const SYNC_STEP: u64 = 4 * 1024 * 1024;
 
 /// A complete, checked snapshot. It stays readable after a newer one has replaced its file.
 #[derive(Clone)]
@@ -93,6 +96,8 @@ pub fn check(file: File, path: &Path, group: GroupId) -> Result<(Snapshot, Vec<B
 pub(super) struct SnapshotWriter {
     out: BufWriter<File>,
     path: PathBuf,
+    /// The bytes of the chunks so far.
+    written: u64,
 }
 
 impl SnapshotWriter {
@@ -101,11 +106,12 @@ impl SnapshotWriter {
         let mut out = BufWriter::with_capacity(BUFFER, file);
         let begun = out.write_all(MAGIC).and_then(|()| write_part(&mut out, header));
         begun.map_err(io_error(path))?;
-        Ok(SnapshotWriter { out, path: path.to_owned() })
+        Ok(SnapshotWriter { out, path: path.to_owned(), written: 0 })
     }
 
     pub fn write(&mut self, chunk: &[u8]) -> Result<(), SnapshotError> {
-        write_part(&mut self.out, chunk).map_err(io_error(&self.path))
+        write_part(&mut self.out, chunk).map_err(io_error(&self.path))?;
+        count_and_sync(self.out.get_ref(), &mut self.written, chunk).map_err(io_error(&self.path))
     }
 
     /// Overwrites the header by another one of the same length.
@@ -128,6 +134,13 @@ impl SnapshotWriter {
         };
         finish().map_err(io_error(&self.path))
     }
+}
+
+/// Adds a part that was just written to the count of a file's bytes, and syncs the file if the part completes a [`SYNC_STEP`].
+pub(super) fn count_and_sync(file: &File, written: &mut u64, part: &[u8]) -> io::Result<()> {
+    let synced_steps = *written / SYNC_STEP;
+    *written += part.len() as u64;
+    if *written / SYNC_STEP > synced_steps { file.sync_data() } else { Ok(()) }
 }
 
 /// Reads and checks a snapshot chunk by chunk.

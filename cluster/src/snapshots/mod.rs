@@ -327,7 +327,7 @@ impl SnapshotData {
     pub fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
         if let Some(mut file) = self.file.as_deref() {
             file.write_all(bytes)?;
-            self.bytes += bytes.len() as u64;
+            format::count_and_sync(file, &mut self.bytes, bytes)?;
         }
         Ok(())
     }

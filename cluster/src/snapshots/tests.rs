@@ -56,6 +56,21 @@ fn a_file_that_cannot_be_read_now_is_not_damaged() {
 }
 
 #[test]
+fn a_large_snapshot_is_synced_long_before_its_end_and_a_small_one_is_not() {
+    // This device accepts every write and refuses every sync, so the first error shows the first sync.
+    let device = Path::new("/dev/null");
+    let chunk = vec![0; 256 * 1024];
+    let mut own = format::SnapshotWriter::begin(device, &[]).unwrap();
+    let file = Some(Arc::new(create(device).unwrap()));
+    let mut received = SnapshotData { file, ..SnapshotData::empty() };
+
+    let unsynced_own = (0..1_000).take_while(|_| own.write(&chunk).is_ok()).count();
+    let unsynced_received = (0..1_000).take_while(|_| received.append(&chunk).is_ok()).count();
+
+    assert_eq!([unsynced_own, unsynced_received], [15, 15]);
+}
+
+#[test]
 fn a_missing_or_additional_chunk_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("group-2.snapshot");
