@@ -1,6 +1,7 @@
 //! Indexes and counts of a shard, derived from its records. They are updated with each change and rebuilt from a
 //! snapshot.
 
+mod census;
 mod division;
 mod paged_set;
 
@@ -157,12 +158,6 @@ impl Indexes {
 
     pub fn waiting_of(&self, watcher: &str) -> impl Iterator<Item = SubscriptionId> {
         self.waiting.of(watcher)
-    }
-
-    /// Forgets what was noted for the effects of a command, because the records were not changed by one.
-    pub fn forget_changes(&mut self) {
-        self.changed_watchers.clear();
-        self.counted.clear();
     }
 
     /// Replaces `counted` by the changes since the last call.

@@ -99,6 +99,7 @@ impl Shard {
                 Kind::Catalogue(part) => shard.restore_catalogue_part(part)?,
             }
         }
+        shard.indexes.add_subscriptions(&shard.slots);
         // The records of one presentity may be in several chunks.
         let keys: Vec<_> = shard.presentities().map(|(key, _)| key.clone()).collect();
         for key in &keys {
@@ -148,11 +149,8 @@ impl Shard {
             let tag = subscription.dialog.local_tag();
             let id = SubscriptionId::of(tag).ok_or_else(|| BadSnapshot::NoSlotIn(tag.to_owned()))?;
             state.presentity_mut(&subscription.presentity()).watchers.insert(id);
-            self.indexes.subscription_changed(id, None, Some(&subscription));
             state.subscriptions.insert(id, subscription);
         }
-        // These are the state, not changes of it.
-        self.indexes.forget_changes();
         for record in part.presentities {
             let key = PresentityKey::restored(&record.key);
             restore_presentity(state.presentity_mut(&key), record);

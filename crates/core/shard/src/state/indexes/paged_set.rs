@@ -92,6 +92,17 @@ impl<T: PartialEq> PartialEq for PagedSet<T> {
     }
 }
 
+/// Takes distinct entries in any order.
+impl<T: Ord + Clone> From<Vec<T>> for PagedSet<T> {
+    fn from(mut entries: Vec<T>) -> PagedSet<T> {
+        entries.sort_unstable();
+        // Nearly full pages would all be halved by the next few insertions.
+        let pages = entries.chunks(MAX_PAGE * 3 / 4);
+        let pages = pages.map(|page| (page[page.len() - 1].clone(), page.to_vec()));
+        PagedSet { pages: pages.collect(), last_page: Vec::new() }
+    }
+}
+
 impl<T> Default for PagedSet<T> {
     fn default() -> PagedSet<T> {
         PagedSet { pages: BTreeMap::new(), last_page: Vec::new() }
@@ -127,7 +138,8 @@ mod tests {
                     set.remove(&entry);
                     model.remove(&entry);
                 }
-                44..48 => assert_eq!(set.pop_first(), model.pop_first()),
+                44..47 => assert_eq!(set.pop_first(), model.pop_first()),
+                47 => set = Vec::from_iter(model.iter().rev().copied()).into(),
                 48 => {
                     set.extract(|entry| entry % 3 == 1);
                     model.retain(|entry| entry % 3 != 1);
