@@ -56,9 +56,8 @@ async fn adopt_all(link: &ApiLink, reader: &HistoryReader) -> Result<(), Status>
 
 fn adopt(recorder: &Recorder, group: GroupId, snapshot: ShardSnapshot) -> io::Result<()> {
     let origin = snapshot.origins(group);
-    let histories: Vec<_> = snapshot.histories().collect();
     let entries =
-        histories.iter().flat_map(|(key, history)| history.changes().iter().map(move |at| (key, at)));
+        snapshot.histories().flat_map(|(key, history)| history.changes().iter().map(move |at| (key, at)));
     let mut entries: Vec<_> = entries.collect();
     entries.sort_unstable_by_key(|(key, entry)| {
         (history::day_of(entry.at.0), key.as_str(), entry.at, entry.position)

@@ -176,15 +176,10 @@ impl ShardSnapshot {
         }))
     }
 
-    /// Returns the histories that have entries. It is as costly as encoding the snapshot.
-    pub fn histories(self) -> impl Iterator<Item = (PresentityKey, History)> {
-        let presentities = self.chunks().flat_map(|chunk| match v1::SnapshotChunk::decode(chunk) {
-            Ok(v1::SnapshotChunk { kind: Some(Kind::Slot(slot)) }) => slot.presentities,
-            _ => Vec::new(),
-        });
-        presentities.filter(|record| !record.history.is_empty()).map(|record| {
-            (PresentityKey::restored(&record.key), History::read(record.keep, record.history, record.actions))
-        })
+    /// Returns the history of each presentity.
+    pub fn histories(&self) -> impl Iterator<Item = (&PresentityKey, &History)> {
+        let presentities = self.slots.values().flat_map(|slot| &slot.presentities);
+        presentities.map(|(key, presentity)| (key, &presentity.history))
     }
 }
 
