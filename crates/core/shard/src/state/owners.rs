@@ -80,9 +80,10 @@ impl Shard {
         } else {
             Slot::COUNT
         };
+        let is_owner = self.owners().any(|owner| owner == node);
         for slot in self.slots.range_mut(boot.from_slot as usize..next_slot.into()) {
             // Check before `make_mut`, which copies a slot that a snapshot shares.
-            if slot.subscriptions.values().any(|subscription| subscription.owner == node) {
+            if is_owner && slot.subscriptions.values().any(|subscription| subscription.owner == node) {
                 Arc::make_mut(slot).raise_epochs_of(node);
             }
         }
@@ -143,12 +144,17 @@ impl Shard {
 
     /// Returns the end of the next slots from `from` on that have about `count` subscriptions of this node, or many of others.
     pub fn slots_of(&self, node: NodeId, from: u16, count: usize) -> u16 {
+        // A manager that starts has usually lost all its subscriptions. Loading those of the others would stop each replica for 0.1 s.
+        let is_owner = self.owners().any(|owner| owner == node);
         let mut owned = 0;
         let mut checked = 0;
         let mut slots = (from..).map_while(Slot::new);
         let last = slots.find(|slot| {
             let Some(slot) = self.slots.get(*slot) else { return false };
-            owned += slot.subscriptions.values().filter(|subscription| subscription.owner == node).count();
+            if is_owner {
+                owned +=
+                    slot.subscriptions.values().filter(|subscription| subscription.owner == node).count();
+            }
             checked += slot.subscriptions.len();
             owned >= count || checked >= CHECKED_PER_OWNED * count
         });
