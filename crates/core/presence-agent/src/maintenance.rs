@@ -42,8 +42,8 @@ struct Takeover {
     next_slot: u16,
     /// Commands that are pending.
     proposed: usize,
-    /// How far the recent changes were searched for watchers that wait.
-    seen: usize,
+    /// How far the recent changes were searched for watchers that wait; `None` before the first search.
+    seen: Option<usize>,
 }
 
 /// Time without a majority, or before a start, after which phones probably could not refresh their state.

@@ -257,7 +257,7 @@ impl Agent {
                 match effect {
                     Effect::NotifyDue(id) | Effect::SubscriptionMoved { id, .. } => self.repeat_move(id, now),
                     Effect::PresentityChanged(key) => {
-                        self.maintenance.recent.add(key.clone());
+                        self.maintenance.recent.add(key.clone(), self.shard.position());
                         self.outbox.push(AgentOutput::Changed(key));
                     }
                     _ => {}

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use placement::{NodeId, PresentityKey, rendezvous};
+use presence::position::Position;
 
 use crate::{Shard, SubscriptionId};
 
@@ -13,43 +14,51 @@ const KEPT: usize = 8_192;
 /// The watchers that one search checks, and the subscriptions that it returns. Their ids must fit into one command.
 const CHECKED: usize = 20_000;
 const FOUND: usize = 3_000;
+/// The pending subscriptions among these. Most others of a long record belong to phones that are switched off.
+const FOUND_PENDING: usize = FOUND / 3;
 
 #[derive(Debug, Default)]
 pub struct RecentChanges {
-    keys: VecDeque<PresentityKey>,
-    /// The number of changes before the first of `keys`.
+    /// In the order of the log.
+    changes: VecDeque<(PresentityKey, Position)>,
+    /// The number of changes before the first of `changes`.
     dropped: usize,
 }
 
 impl RecentChanges {
-    pub fn add(&mut self, key: PresentityKey) {
-        if self.keys.len() == KEPT {
-            self.keys.pop_front();
+    pub fn add(&mut self, key: PresentityKey, at: Position) {
+        if self.changes.len() == KEPT {
+            self.changes.pop_front();
             self.dropped += 1;
         }
-        self.keys.push_back(key);
+        self.changes.push_back((key, at));
     }
 
     /// Returns the next subscriptions of `lost` whose NOTIFYs may be undelivered, by the owner that a takeover would give them. `survivors`
-    /// are by rank. `seen` counts the changes that earlier calls have searched. `lists_of` returns the lists that watch a presentity.
+    /// are by rank. `seen` counts the changes that earlier calls have passed. `lists_of` returns the lists that watch a presentity.
     pub fn waiting(
         &self,
         shard: &Shard,
         lost: NodeId,
         survivors: &BTreeMap<NodeId, NodeId>,
-        seen: &mut usize,
+        seen: &mut Option<usize>,
         lists_of: &dyn Fn(&PresentityKey) -> Vec<SubscriptionId>,
     ) -> BTreeMap<NodeId, BTreeSet<SubscriptionId>> {
-        let mut moves = BTreeMap::<_, BTreeSet<_>>::new();
+        let Some(delivered) = shard.node(lost) else { return BTreeMap::new() };
+        let mut found = BTreeSet::new();
+        if seen.is_none() {
+            found.extend(delivered.pending.iter().take(FOUND_PENDING));
+        }
+        // Only pending subscriptions lack a change from before the last recorded delivery. A search of those changes would take several
+        // calls, and the watchers of the newest changes would wait for all of them.
+        let first_undelivered = self.changes.partition_point(|(_, at)| *at <= delivered.delivered_upto);
+        let mut next = first_undelivered.max(seen.map_or(0, |seen| seen.saturating_sub(self.dropped)));
         let mut checked = 0;
-        let mut found = 0;
-        let Some(delivered) = shard.node(lost) else { return moves };
-        *seen = self.dropped.max(*seen);
-        for key in self.keys.iter().skip(*seen - self.dropped) {
-            if checked >= CHECKED || found == FOUND {
-                break;
-            }
-            *seen += 1;
+        while checked < CHECKED
+            && found.len() < FOUND
+            && let Some((key, _)) = self.changes.get(next)
+        {
+            next += 1;
             let Some(presentity) = shard.presentity(key) else { continue };
             for id in presentity.watchers.iter().copied().chain(lists_of(key)).take(CHECKED) {
                 checked += 1;
@@ -64,14 +73,33 @@ impl RecentChanges {
                 } else {
                     shard.due_position_with(subscription, Some(presentity))
                 };
-                if found < FOUND && delivered.may_be_due(id, due) {
-                    let call_id = subscription.dialog.call_id().as_bytes();
-                    let is_new = rendezvous::first(call_id, survivors.keys().copied())
-                        .is_some_and(|rank| moves.entry(survivors[&rank]).or_default().insert(id));
-                    found += usize::from(is_new);
+                if found.len() < FOUND && delivered.may_be_due(id, due) {
+                    found.insert(id);
                 }
             }
         }
-        moves
+        *seen = Some(self.dropped + next);
+        by_new_owner(shard, found, lost, survivors)
     }
+}
+
+fn by_new_owner(
+    shard: &Shard,
+    ids: BTreeSet<SubscriptionId>,
+    lost: NodeId,
+    survivors: &BTreeMap<NodeId, NodeId>,
+) -> BTreeMap<NodeId, BTreeSet<SubscriptionId>> {
+    let mut moves = BTreeMap::<_, BTreeSet<_>>::new();
+    for id in ids {
+        // A pending subscription may have ended, or have moved with its refresh.
+        let Some(subscription) = shard.subscription(id).filter(|subscription| subscription.owner == lost)
+        else {
+            continue;
+        };
+        let call_id = subscription.dialog.call_id().as_bytes();
+        if let Some(rank) = rendezvous::first(call_id, survivors.keys().copied()) {
+            moves.entry(survivors[&rank]).or_default().insert(id);
+        }
+    }
+    moves
 }

@@ -35,17 +35,17 @@ fn a_takeover_finds_the_watchers_of_a_change_until_that_is_delivered() {
     shard.apply(Kind::Subscribe(subscribe(1, 1, 600, 2)), at(2), Timestamp(0));
     shard.apply(delivered(2, at(2)), at(3), Timestamp(0));
     shard.apply(publish(2, "", "open", 60), at(4), Timestamp(0));
-    recent.add(PresentityKey::restored(ALICE));
-    let waiting = |shard: &Shard, lost, seen: &mut usize| {
+    recent.add(PresentityKey::restored(ALICE), at(4));
+    let waiting = |shard: &Shard, lost, seen: &mut Option<usize>| {
         recent.waiting(shard, NodeId(lost), &[(NodeId(9), NodeId(3))].into(), seen, &|_| Vec::new())
     };
 
-    let mut seen = 0;
+    let mut seen = None;
     assert_eq!(waiting(&shard, 2, &mut seen), [(NodeId(3), [SubscriptionId(id())].into())].into());
-    assert!(waiting(&shard, 2, &mut seen).is_empty() && waiting(&shard, 1, &mut 0).is_empty());
+    assert!(waiting(&shard, 2, &mut seen).is_empty() && waiting(&shard, 1, &mut None).is_empty());
 
     shard.apply(delivered(2, at(4)), at(5), Timestamp(0));
-    assert!(waiting(&shard, 2, &mut 0).is_empty());
+    assert!(waiting(&shard, 2, &mut None).is_empty());
 }
 
 #[test]
@@ -54,15 +54,33 @@ fn a_takeover_finds_the_lists_that_watch_a_change_until_that_is_delivered() {
     let list = with_fields(&subscribe(1, 1, 600, 2), |fields| fields.entries = ALICE);
     shard.apply(Kind::Subscribe(list), at(2), Timestamp(0));
     shard.apply(publish(2, "", "open", 60), at(4), Timestamp(0));
-    recent.add(PresentityKey::restored(ALICE));
+    recent.add(PresentityKey::restored(ALICE), at(4));
 
     let moves = [3, 4].map(|upto| {
         shard.apply(delivered(2, at(upto)), at(upto + 2), Timestamp(0));
         let survivors = [(NodeId(9), NodeId(3))].into();
-        recent.waiting(&shard, NodeId(2), &survivors, &mut 0, &|_| vec![SubscriptionId(id())]).len()
+        recent.waiting(&shard, NodeId(2), &survivors, &mut None, &|_| vec![SubscriptionId(id())]).len()
     });
 
     assert_eq!(moves, [1, 0]);
+}
+
+#[test]
+fn a_takeover_searches_no_delivered_change_and_still_finds_the_pending_watchers() {
+    let (mut shard, mut recent) = (booted(&[1, 2, 3]), crate::RecentChanges::default());
+    shard.apply(Kind::Subscribe(subscribe(1, 1, 600, 2)), at(2), Timestamp(0));
+    shard.apply(publish(2, "", "open", 60), at(4), Timestamp(0));
+    recent.add(PresentityKey::restored(ALICE), at(4));
+    let record = v1::Delivered { node: 2, upto: at(4).0, now_pending: vec![id()], ..Default::default() };
+    shard.apply(Kind::Delivered(record), at(5), Timestamp(0));
+    let survivors = [(NodeId(9), NodeId(3))].into();
+    let mut seen = None;
+
+    let moves = [(); 2].map(|()| {
+        recent.waiting(&shard, NodeId(2), &survivors, &mut seen, &|key| panic!("{key} was searched"))
+    });
+
+    assert_eq!(moves, [[(NodeId(3), [SubscriptionId(id())].into())].into(), [].into()]);
 }
 
 #[test]
