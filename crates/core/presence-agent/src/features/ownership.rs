@@ -67,7 +67,8 @@ const MANAGERS_SETTLE: Duration = Duration::from_millis(700);
 const DISPATCHERS_SETTLE: Duration = Duration::from_millis(300);
 /// Subscriptions checked in one step (every 100 ms): a million take 20 s.
 const CHECKED_PER_STEP: usize = 5_000;
-/// Subscriptions moved to one manager in one step, which takes a quarter of its core. Few in unit tests, so that they have several steps.
+/// The watches that move to one manager in one step, which takes a quarter of its core. A list counts with its entries, because the new owner
+/// authorises and sends each of them, and all lists with one address are neighbours in a pass. Few in unit tests, so that they have several steps.
 const MOVED_PER_STEP: usize = if cfg!(test) { 2 } else { 500 };
 /// The moves to one manager that may be unconfirmed. These are the steps between two `Delivered` commands of a manager that keeps up.
 const MAX_UNCONFIRMED: usize = 10;
@@ -201,7 +202,8 @@ impl Ownership {
 
     /// Returns the next subscriptions to move, by their new manager. `after` is `None` at the end of a pass.
     fn misplaced(&mut self, cx: &mut Context<'_>) -> BTreeMap<NodeId, Vec<SubscriptionId>> {
-        let mut moves = BTreeMap::new();
+        let mut moves = BTreeMap::<_, Vec<_>>::new();
+        let mut watches_by_manager = BTreeMap::<_, usize>::new();
         let mut is_full = false;
         let mut after = None;
         let mut skipped = self.skipped;
@@ -234,9 +236,10 @@ impl Ownership {
                 skipped = true;
                 continue;
             }
-            let gained = moves.entry(assigned).or_insert_with(Vec::new);
-            gained.push(id);
-            is_full = gained.len() == MOVED_PER_STEP;
+            moves.entry(assigned).or_default().push(id);
+            let watches = watches_by_manager.entry(assigned).or_default();
+            *watches += subscription.dialog.watches().len().max(1);
+            is_full = *watches >= MOVED_PER_STEP;
         }
         self.after = None;
         self.skipped = skipped;
@@ -287,6 +290,24 @@ mod tests {
         confirm(&mut manager, OTHER);
         assert_eq!(drain(&mut manager, 5_000..14_000), 2 * window);
         assert_eq!(drain(&mut manager, 14_000..17_000), 3 * window);
+    }
+
+    #[test]
+    fn a_list_counts_with_its_entries_when_subscriptions_move() {
+        let mut manager = leader_of_two();
+        let headers = "Expires: 600\r\nRequire: recipient-list-subscribe\r\nSupported: eventlist\r\n\
+            Content-Type: application/resource-lists+xml\r\nContent-Disposition: recipient-list\r\n";
+        let entries: String =
+            (0..MOVED_PER_STEP).map(|key| format!("<entry uri='sip:k{key}@lab.test'/>")).collect();
+        let list = format!(
+            "<resource-lists xmlns='urn:ietf:params:xml:ns:resource-lists'><list>{entries}</list></resource-lists>"
+        );
+        for _ in 0..MAX_UNCONFIRMED * MOVED_PER_STEP {
+            assert_eq!(manager.request("SUBSCRIBE sip:rls@lab.test", headers, &list), 200);
+        }
+        confirm(&mut manager, config(true).node);
+
+        assert_eq!(drain(&mut manager, 0..5_000), MAX_UNCONFIRMED);
     }
 
     fn leader_of_two() -> testing::Manager {
