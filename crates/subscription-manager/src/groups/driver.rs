@@ -478,7 +478,7 @@ impl Driver {
         let decoded = runtime::allocator::spawn_large(decode).await;
         let (shard, deleted) = decoded.unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic()));
         let before = runtime::long_step(|| self.agent.replace(shard, index, self.now())).await;
-        runtime::allocator::spawn_large(move || drop(before));
+        runtime::allocator::drop_large(before);
         self.follow_new_state(index, deleted);
     }
 
@@ -619,7 +619,7 @@ impl Driver {
     /// leader would be voted out before it can transfer the leadership.
     fn end(self) -> GroupEvents {
         let Driver { agent, events, .. } = self;
-        runtime::allocator::spawn_large(move || drop(agent));
+        runtime::allocator::drop_large(agent);
         events
     }
 }

@@ -28,6 +28,17 @@ pub fn spawn_large<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static)
     spawn_boxed(Box::new(work))
 }
 
+/// Frees a value of many megabytes on a thread of its own, and returns the free pages. The end of the process does not wait for that thread:
+/// it would delay the next start by seconds, and the system frees the memory anyway.
+pub fn drop_large(value: impl Send + 'static) {
+    let free = move || {
+        drop(value);
+        mimalloc::collect(true);
+    };
+    // If no thread starts, the value is dropped here with the closure.
+    let _ = std::thread::Builder::new().spawn(Box::new(free) as Box<dyn FnOnce() + Send>);
+}
+
 fn spawn_boxed<T: Send + 'static>(work: Box<dyn FnOnce() -> T + Send>) -> JoinHandle<T> {
     tokio::task::spawn_blocking(|| {
         let result = std::thread::spawn(work).join();
