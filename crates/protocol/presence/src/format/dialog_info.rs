@@ -238,6 +238,10 @@ pub fn write(entity: &str, dialogs: &[CallDialog<'_>]) -> (Bytes, usize) {
 
 /// Returns whether a composed document has no live dialog.
 pub fn is_idle(document: &[u8]) -> bool {
+    // Most entries of a list have no dialog at all, and a takeover sends thousands of lists.
+    if document.ends_with(b"\">\n</dialog-info>\n") {
+        return true;
+    }
     let info = DialogInfo::parse(document, &DocumentLimits::COMPOSED);
     info.is_ok_and(|info| info.dialogs().all(|dialog| dialog.state == DialogState::Terminated))
 }
