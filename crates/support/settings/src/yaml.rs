@@ -12,14 +12,18 @@ use crate::value::{Table, Value, ValueSyntax};
 
 /// Parses a file in YAML or JSON.
 pub fn yaml(text: &str) -> Result<Value, Problem> {
-    let mut reader = Reader { text, events: Parser::new_from_str(text), anchors: BTreeMap::new(), copied: 0 };
-    reader.stream()
+    let printable: String = text.chars().map(to_printable).collect();
+    let events = Parser::new_from_str(&printable);
+    Reader { text, events, anchors: BTreeMap::new(), copied: 0 }.stream()
 }
 
 /// Levels of nested tables; no setting has more than six.
 const MAX_DEPTH: usize = 32;
 /// Bytes that aliases may repeat. Without a limit a few lines expand to gigabytes.
 const MAX_ALIAS_BYTES: usize = 1 << 20;
+/// YAML forbids control characters, but released versions accept them, and a wrongly converted comment may have some. So the parser gets
+/// characters for private use in their place, from this code point on.
+const PRIVATE_USE: u32 = 0x10_0000;
 
 struct Reader<'a> {
     text: &'a str,
@@ -72,6 +76,7 @@ impl<'a> Reader<'a> {
         })?;
         let (kind, anchor) = match event {
             Event::Scalar(text, style, anchor, tag) => {
+                let text: String = text.chars().map(from_printable).collect();
                 let kind = scalar(&text, style, tag.as_deref()).map_err(|problem| problem.on_line(line))?;
                 (kind, anchor)
             }
@@ -149,6 +154,20 @@ impl<'a> Reader<'a> {
     }
 }
 
+fn to_printable(written: char) -> char {
+    let stand_in = char::from_u32(PRIVATE_USE + u32::from(written));
+    stand_in.filter(|_| has_stand_in(written)).unwrap_or(written)
+}
+
+fn from_printable(parsed: char) -> char {
+    let written = u32::from(parsed).checked_sub(PRIVATE_USE).and_then(char::from_u32);
+    written.filter(|written| has_stand_in(*written)).unwrap_or(parsed)
+}
+
+fn has_stand_in(character: char) -> bool {
+    character.is_control() && !matches!(character, '\t' | '\n' | '\r')
+}
+
 fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Result<ValueSyntax, Problem> {
     match tag {
         Some(tag) if tag.is_yaml_core_schema() && tag.suffix == "str" => {
@@ -204,6 +223,9 @@ fn malformed(text: &str, error: &ScanError) -> Problem {
     let written = text.lines().nth(line.saturating_sub(1)).unwrap_or_default();
     let reason = match (typing(written), error.info()) {
         (Some(reason), _) => reason,
+        (_, info) if info.contains("unprintable") => {
+            "an invisible character stands here: type the line again"
+        }
         (_, info) if info.contains("tab") => "a tab stands here: indent with spaces",
         (_, info) if info.contains("unknown anchor") => "a value begins with * here: put it in quotes",
         (_, info) if info.starts_with("unexpected character") => {
@@ -288,6 +310,13 @@ mod tests {
     }
 
     #[test]
+    fn control_characters_stay_in_their_values_and_do_no_harm_in_comments() {
+        let read = yaml("# \u{1b}[1m\ncode: a\u{92}b # it\u{92}s\ntoken: \"c\u{7f}\"\n");
+
+        assert_eq!((&*read.code, read.token.as_deref()), ("a\u{92}b", Some("c\u{7f}")));
+    }
+
+    #[test]
     fn a_key_without_a_value_is_not_set_and_still_must_be_one() {
         assert_eq!(yaml("token:\nseconds: ~\ninner:\n  # all commented out\n"), Settings::default());
         let json = "{\"token\": null, \"members\": [{\"code\": null}]}";
@@ -317,6 +346,7 @@ mod tests {
             ("code: *48", "a.yaml:1: a value begins with * here: put it in quotes"),
             ("a: 1\ncode: @x", "a.yaml:2: a value begins with a sign that has a meaning in YAML"),
             ("inner:\n\tx: 1", "a.yaml:2: a tab stands here"),
+            ("code: \"a\u{ffff}\"", "a.yaml:1: an invisible character stands here"),
             ("code: a: b", "a.yaml:1: a colon stands where none may be"),
             ("code:x", "a.yaml:1: no settings stand here: write each as `key: value`, with a space"),
             ("code: x\n---\nrate: 1", "a.yaml:3: a second document begins"),
