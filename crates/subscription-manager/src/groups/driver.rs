@@ -1,5 +1,6 @@
 //! The driver of a group: owns its agent, passes inputs to it, and performs its outputs.
 
+mod input_delay;
 mod log;
 mod shell;
 
@@ -27,6 +28,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use self::input_delay::InputDelay;
 use self::log::Clock;
 use self::shell::ManagerShell;
 use crate::config::{Auth, ManagerConfig};
@@ -61,6 +63,7 @@ pub struct Driver {
     last_ticket: ApiTicket,
     /// The inputs that were handled since NOTIFYs were last allowed.
     handled_inputs: usize,
+    input_delay: InputDelay,
     gauges: Gauges,
     sampling: sip::Sampling,
 }
@@ -188,6 +191,7 @@ impl Driver {
             status: None,
             last_ticket,
             handled_inputs: 0,
+            input_delay: InputDelay::default(),
             gauges,
             sampling: config.traces.sampling(),
         })
@@ -222,6 +226,7 @@ impl Driver {
             if stop_at.is_some_and(|at| is_done() || done_at >= at) {
                 return Ok(self.end());
             }
+            self.agent.set_input_delay(self.input_delay.update(self.inputs.len(), done_at));
             worked += done_at - woken_at;
             if worked >= TURN {
                 worked = Duration::ZERO;
@@ -525,6 +530,7 @@ impl Driver {
 
     fn take_input(&mut self, input: DriverInput, now: Now) {
         self.handled_inputs += 1;
+        self.input_delay.count_handled();
         // Another group may have sent the input after its split.
         self.follow_routes();
         match input {

@@ -1,5 +1,7 @@
 //! Applies committed log entries and passes each outcome to the part that proposed the command.
 
+use std::time::Duration;
+
 use document_kinds::DocumentKind;
 use presence::position::Position;
 use prost::Message as _;
@@ -78,7 +80,9 @@ impl Agent {
         }
         self.ticks.end_rest();
         self.status.applied = entry.index;
-        self.notifier.note_entry(entry.index, entry.stamp, now);
+        let age = Duration::from_millis(now.log.0.saturating_sub(entry.stamp.0));
+        self.status.lateness.note_entry(age, now.monotonic);
+        self.notifier.note_entry(entry.index, entry.stamp);
         if let Some(checksum) = self.shard.checksum(self.env.config.node, entry.index) {
             self.outbox.propose(Waiting::Nothing, Kind::Checksum(checksum));
         }

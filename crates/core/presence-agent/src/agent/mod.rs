@@ -28,6 +28,7 @@ mod timers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use bytes::Bytes;
 use placement::{PresentityKey, SlotTable};
@@ -311,6 +312,11 @@ impl Agent {
     pub fn allow_notifies(&mut self, count: usize, lagging: BTreeSet<SocketAddr>, now: Now) {
         self.notifier.set_allowance(&mut context!(self, now), count, lagging);
         self.finish_input(now);
+    }
+
+    /// Sets how long the inputs of this agent wait at present before they are handled.
+    pub fn set_input_delay(&mut self, delay: Duration) {
+        self.status.lateness.input_delay = delay;
     }
 
     /// Returns what is left of [`Self::allow_notifies`].

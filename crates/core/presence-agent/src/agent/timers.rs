@@ -51,7 +51,7 @@ impl Agent {
     pub fn poll_timeout(&self) -> Instant {
         let timers = [
             self.outbox.is_tick_due().then_some(Instant(0)),
-            self.notifier.poll_timeout(),
+            self.notifier.poll_timeout(self.status.lateness.input_delay),
             self.calls.poll_timeout(),
             self.decisions.poll_timeout(),
             self.jobs.poll_timeout(),

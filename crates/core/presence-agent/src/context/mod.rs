@@ -3,6 +3,7 @@
 //! A feature keeps its local state in its own private fields, and reaches other features only through the log.
 
 mod branches;
+mod lateness;
 mod output;
 pub(crate) mod pending;
 mod routing;

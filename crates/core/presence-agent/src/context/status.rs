@@ -5,6 +5,7 @@ use sip::Instant;
 
 use crate::api::{ApiReply, ApiTicket, Cause};
 use crate::context::Context;
+use crate::context::lateness::Lateness;
 use crate::requests::intent::Intent;
 use crate::requests::responses::Refusal;
 use crate::shard::Bound;
@@ -14,6 +15,7 @@ use crate::shard::Bound;
 pub(crate) struct ReplicaStatus {
     /// The index of the last log entry applied.
     pub applied: u64,
+    pub lateness: Lateness,
     /// When this agent last loaded a snapshot: a site may have been promoted just before.
     pub restored_at: Option<Instant>,
     /// When this agent last saw slots leave its group.
@@ -58,6 +60,11 @@ impl Context<'_> {
     /// Returns why dispatchers should not use this manager, as the reason phrase of the response to their OPTIONS.
     pub fn declined_reason(&self) -> Option<&'static str> {
         self.unavailable_reason().or(self.status.withdrawn.then_some("Manager Is Drained"))
+    }
+
+    /// See [`Lateness::background_limit`].
+    pub fn background_limit(&self, usual: usize) -> usize {
+        self.status.lateness.background_limit(usual, self.now.monotonic)
     }
 
     /// Returns the reply to a request of the API that is not admitted.

@@ -325,15 +325,15 @@ impl Deliveries {
     }
 
     /// Returns whether [`Self::next_in_queue`] may have a result. Wake the lists that have further NOTIFYs first, or they would leave
-    /// the [`TakeoverQueue`] after their first NOTIFY.
-    pub fn has_next(&mut self) -> bool {
+    /// the [`TakeoverQueue`] after their first NOTIFY. `max_lists` limits the open lists of that queue.
+    pub fn has_next(&mut self, max_lists: usize) -> bool {
         self.takeover.close_done(|id| self.owned.get(&id).is_some_and(Delivery::is_sending));
-        self.queue.has_next() || self.windows.has_ready() || self.takeover.has_next()
+        self.queue.has_next() || self.windows.has_ready() || self.takeover.has_next(max_lists)
     }
 
     /// Returns the next subscription. The queue and the windows take turns, so that neither waits for the end of the other's burst. A
     /// postponed list comes last.
-    pub fn next_in_queue(&mut self) -> Option<SubscriptionId> {
+    pub fn next_in_queue(&mut self, max_lists: usize) -> Option<SubscriptionId> {
         self.is_turn_of_windows = !self.is_turn_of_windows;
         while let Some(id) = self.pop() {
             if let Some(delivery) = self.owned.get_mut(&id).filter(|delivery| delivery.turn != Turn::None) {
@@ -342,7 +342,7 @@ impl Deliveries {
                 return Some(id);
             }
         }
-        self.takeover.pop()
+        self.takeover.pop(max_lists)
     }
 
     /// Records that the subscriptions which are still queued cannot be notified at once. `domain_of` returns a hash.

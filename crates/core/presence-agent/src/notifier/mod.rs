@@ -33,7 +33,6 @@ use std::time::Duration;
 use crate::mutants::{Mutant, broken};
 use crate::requests::subscribe::Condition;
 use crate::subscription_log::log_subscription;
-use crate::values::Now;
 use crate::values::disposition::Disposition;
 use crate::values::next_hop::NextHop;
 use crate::values::proxy_ways::proxy_route;
@@ -156,13 +155,12 @@ impl Notifier {
         }
     }
 
-    pub fn poll_timeout(&self) -> Option<Instant> {
+    /// For `input_delay` see [`Self::handle_timeout`].
+    pub fn poll_timeout(&self, input_delay: Duration) -> Option<Instant> {
         let scan = self.scan.map(|_| Instant(0));
+        let clients = self.clients.poll_timeout().map(|at| at + input_delay);
         let sizes = self.size_checks.poll_timeout();
-        [scan, self.clients.poll_timeout(), self.deliveries.poll_timeout(), self.pacing.next(), sizes]
-            .into_iter()
-            .flatten()
-            .min()
+        [scan, clients, self.deliveries.poll_timeout(), self.pacing.next(), sizes].into_iter().flatten().min()
     }
 
     pub fn allowance(&self) -> usize {
@@ -194,9 +192,8 @@ impl Notifier {
     }
 
     /// Records the time of an applied entry.
-    pub fn note_entry(&mut self, index: u64, stamp: Timestamp, now: Now) {
+    pub fn note_entry(&mut self, index: u64, stamp: Timestamp) {
         self.entry_times.add(index, stamp);
-        self.rechecks.note_entry(Duration::from_millis(now.log.0.saturating_sub(stamp.0)), now.monotonic);
     }
 
     /// Sends the NOTIFYs to a dispatcher with a new connection again: those on the old connection may be lost.
@@ -304,7 +301,10 @@ impl Notifier {
 
     pub fn handle_timeout(&mut self, cx: &mut Context<'_>) {
         self.continue_scan(cx);
-        self.clients.handle_timeout(cx.now.monotonic);
+        // The response to a NOTIFY may wait in the queue of inputs, so its timers run as late as the inputs. Otherwise a queue longer than
+        // Timer E would cause a retransmission of every NOTIFY. These would use up the allowance, and their responses would keep the queue full.
+        let input_delay = cx.status.lateness.input_delay.as_millis() as u64;
+        self.clients.handle_timeout(Instant(cx.now.monotonic.0.saturating_sub(input_delay)));
         self.handle_client_outputs(cx);
         self.run_size_checks(cx);
         self.deliveries.handle_timeout(cx.now.monotonic);

@@ -10,7 +10,7 @@ use proto::v1;
 use proto::v1::command::Kind;
 
 use super::Notifier;
-use super::recheck_queue::DueRecheck;
+use super::recheck_queue::{DueRecheck, RecheckQueue};
 use crate::auth::{Authorisation, AuthorisationRequest, Invalidated};
 use crate::context::pending::{AuthorisationPurpose, RecheckLane, RecheckTurn, Waiting};
 use crate::context::{AgentOutput, Context, MetricEvent};
@@ -119,10 +119,8 @@ impl Notifier {
         let next_account = |from| cx.shard.subscriptions_by_account(from).next().map(|(account, _)| account);
         // Before the Boot is in the log, this node does not know what it owns. Without the catalogue it would take each watcher for an
         // unknown account, and reject it.
-        let has_room = |lane: &RecheckLane| {
-            cx.status.booted
-                && cx.outbox.pending.rechecks(*lane) < self.rechecks.max_open(*lane, cx.now.monotonic)
-        };
+        let has_room =
+            |lane: &RecheckLane| cx.status.booted && cx.outbox.pending.rechecks(*lane) < max_open(cx, *lane);
         let lanes = [RecheckLane::Named, RecheckLane::Walk].map(|lane| Some(lane).filter(has_room));
         let mut lanes = lanes.into_iter().flatten();
         let Some(due) = lanes.find_map(|lane| self.rechecks.take_due(lane, next_account, cx.now.monotonic))
@@ -291,6 +289,14 @@ impl Notifier {
         log_subscription!(Some(subscription), ?state, cause, "Changing the subscription");
         let command = v1::SetSubscriptionState { id: id.0, epoch: subscription.epoch, state: state.into() };
         cx.outbox.propose(Waiting::SetSubscriptionState(id), Kind::SetSubscriptionState(command));
+    }
+}
+
+/// Returns how many questions of a lane may be open. Only the walk yields to the lamps, because a reported block must act at once.
+fn max_open(cx: &Context<'_>, lane: RecheckLane) -> usize {
+    match lane {
+        RecheckLane::Named => RecheckQueue::MAX_OPEN,
+        RecheckLane::Walk => cx.background_limit(RecheckQueue::MAX_OPEN),
     }
 }
 

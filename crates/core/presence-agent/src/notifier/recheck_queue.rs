@@ -45,8 +45,6 @@ pub(crate) struct RecheckQueue {
     may_repeat_walk: bool,
     /// After the first round of the fast walk, accounts and keys take turns.
     is_turn_of_keys: bool,
-    /// Until then the walk keeps only one question open.
-    yields_until: Instant,
 }
 
 /// The next piece of work.
@@ -125,21 +123,6 @@ impl RecheckQueue {
     /// How long a report has effect: longer than a takeover, a commit or a request to billing takes.
     const LATELY: Duration = timeouts::above(Duration::from_secs(60), timeouts::WRITE_DEADLINE);
     const PAUSE: Duration = Duration::from_secs(2);
-    /// An entry that is applied this long after it was written shows that the managers lack CPU time. An entry usually takes milliseconds.
-    const LATE_ENTRY: Duration = Duration::from_millis(100);
-    const YIELD: Duration = Duration::from_secs(1);
-
-    /// Takes the age of a log entry when it is applied.
-    pub fn note_entry(&mut self, age: Duration, now: Instant) {
-        if age >= Self::LATE_ENTRY {
-            self.yields_until = now + Self::YIELD;
-        }
-    }
-
-    /// Returns how many questions of a lane may be open. The walk never stops, because a slow disk also makes entries late.
-    pub fn max_open(&self, lane: RecheckLane, now: Instant) -> usize {
-        if lane == RecheckLane::Walk && now < self.yields_until { 1 } else { Self::MAX_OPEN }
-    }
 
     /// Records a report of billing. The caller passes the subscriptions of named accounts to [`Self::add_account`].
     pub fn report(&mut self, invalidated: &Invalidated, now: Instant) {

@@ -15,7 +15,7 @@ use super::feature_keys::Occasion;
 use super::flows::{FlowId, SMALL};
 use super::lists::Readiness;
 use super::notify::{Body, Notify, renewed_flow};
-use super::{Notifier, NotifyTarget, dispatcher_of, is_of_peer, watch};
+use super::{Notifier, NotifyTarget, dispatcher_of, is_of_peer, takeover_queue, watch};
 use crate::context::pending::Waiting;
 use crate::context::{AgentOutput, Context, MetricEvent};
 use crate::exchange::WatchState;
@@ -48,6 +48,7 @@ impl Notifier {
         let shard = cx.shard;
         let now = cx.now.monotonic;
         let domain_of = |id| shard.subscription(id).map_or(0, |subscription| hash_of_domain(subscription));
+        let max_lists = cx.background_limit(takeover_queue::MAX_OPEN);
         while !cx.outbox.has_questions() {
             if let Some((id, user)) = self.peers.next_changed() {
                 self.lists.mark_entry(id, &user);
@@ -57,12 +58,12 @@ impl Notifier {
                 }
                 self.deliveries.compare_again(id);
                 self.continue_fetch(cx, id);
-            } else if !cx.now.has_lease() || !self.deliveries.has_next() || self.allowance == 0 {
+            } else if !cx.now.has_lease() || !self.deliveries.has_next(max_lists) || self.allowance == 0 {
                 return self.deliveries.begin_wait(now, domain_of);
             } else if !self.clients.has_room() {
                 self.deliveries.begin_wait(now, domain_of);
                 return cx.outbox.note_full(Bound::ClientTransactions);
-            } else if let Some(id) = self.deliveries.next_in_queue() {
+            } else if let Some(id) = self.deliveries.next_in_queue(max_lists) {
                 self.allowance -= 1;
                 if self.deliveries.defers(id, now, |stored| dispatcher_of(cx, id, stored), domain_of) {
                     log_subscription!(

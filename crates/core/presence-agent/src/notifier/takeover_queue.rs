@@ -2,7 +2,8 @@
 //!
 //! A takeover brings thousands of lists, and each needs a full state. Sent at once, those NOTIFYs and their responses would fill the links
 //! for longer than Timer E, and be retransmitted while the changes wait behind them. So only a few lists are *open* at a time, and the next
-//! list follows when a phone has accepted its whole state. The rate is thus that of the slowest part, and needs no setting.
+//! list follows when a phone has accepted its whole state. The rate is thus that of the slowest part, and needs no setting. If that part is the
+//! manager itself, every change would wait behind the responses to all open lists. So a late manager opens fewer.
 
 use std::collections::BTreeSet;
 
@@ -46,13 +47,13 @@ impl TakeoverQueue {
         }
     }
 
-    pub fn has_next(&self) -> bool {
-        !self.waiting.is_empty() && self.open.len() < MAX_OPEN
+    pub fn has_next(&self, max_open: usize) -> bool {
+        !self.waiting.is_empty() && self.open.len() < max_open
     }
 
     /// Opens the next list, if there is room.
-    pub fn pop(&mut self) -> Option<SubscriptionId> {
-        if !self.has_next() {
+    pub fn pop(&mut self, max_open: usize) -> Option<SubscriptionId> {
+        if !self.has_next(max_open) {
             return None;
         }
         let id = self.waiting.pop_first()?;

@@ -49,6 +49,21 @@ fn a_new_owner_repeats_few_lists_at_a_time_and_silent_phones_do_not_stop_the_oth
 }
 
 #[test]
+fn a_new_owner_that_applies_its_log_late_repeats_fewer_lists_at_a_time() {
+    let (mut office, calls) = office_with_lists();
+    office.is_stalled = true;
+    restart_among_silent_phones(&mut office);
+
+    office.apply_late(500);
+    office.is_stalled = false;
+    office.wait(200);
+
+    assert_eq!(office.notified.len(), MAX_OPEN / 32);
+    office.wait(3_000);
+    assert_eq!(office.notified.len(), calls.len());
+}
+
+#[test]
 fn each_accepted_list_makes_room_for_the_next() {
     let (mut office, calls) = office_with_lists();
     office.notified.clear();

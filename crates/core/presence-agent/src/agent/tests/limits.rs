@@ -1,5 +1,6 @@
 use std::assert_matches;
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use placement::Slot;
 use presence::status::Status;
@@ -99,13 +100,31 @@ fn a_notify_and_its_retransmission_wait_until_they_are_allowed() {
     allow(&mut manager, 0, now());
     assert_eq!(manager.request("SUBSCRIBE sip:bob@lab.test", "", ""), 200);
     assert_eq!(manager.request("PUBLISH sip:bob@lab.test", "", BODY), 200);
-    let later = Now { monotonic: now().monotonic + std::time::Duration::from_millis(500), ..now() };
+    let later = Now { monotonic: now().monotonic + Duration::from_millis(500), ..now() };
 
     let sent =
         [(0, now()), (1, now()), (0, later), (1, later)].map(|(count, now)| allow(&mut manager, count, now));
 
     assert!(sent[1].contains("<basic>open</basic>"), "{sent:?}");
     assert_eq!(sent, ["", &sent[1], "", &sent[1]]);
+}
+
+#[test]
+fn a_notify_is_not_retransmitted_while_its_response_may_wait_among_the_inputs() {
+    let mut manager = Manager::start(config(true), None);
+    assert_eq!(manager.request("SUBSCRIBE sip:bob@lab.test", "", ""), 200);
+    let first = std::mem::take(&mut manager.sent);
+    manager.agent.set_input_delay(Duration::from_secs(2));
+
+    let sent = [2_499, 2_500].map(|millis| {
+        let later = Now { monotonic: now().monotonic + Duration::from_millis(millis), ..now() };
+        manager.agent.handle_timeout(later, None);
+        manager.perform();
+        assert!(manager.agent.poll_timeout() > later.monotonic, "the driver would never sleep");
+        std::mem::take(&mut manager.sent)
+    });
+
+    assert_eq!(sent, ["", &first]);
 }
 
 #[test]
@@ -193,7 +212,7 @@ fn during_a_shortage_programs_can_change_and_remove_sources_but_not_add_them() {
 #[test]
 fn a_notify_that_cannot_be_sent_has_an_age_until_it_is_sent() {
     let mut manager = Manager::start(config(true), None);
-    let wait = std::time::Duration::from_secs(7);
+    let wait = Duration::from_secs(7);
     let later = now().monotonic + wait;
     manager.agent.allow_notifies(0, BTreeSet::new(), now());
     assert_eq!(manager.request("SUBSCRIBE sip:bob@lab.test", "", ""), 200);

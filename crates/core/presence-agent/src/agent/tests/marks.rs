@@ -270,7 +270,7 @@ fn a_reported_block_does_not_wait_for_the_walk() {
 fn the_walk_keeps_one_question_open_for_a_second_after_a_late_entry() {
     let mut office = office_with_phones(50, &KEYS[..1]);
     office.wait(1_000);
-    office.apply_late(100);
+    office.apply_late(200);
 
     office.input(Input::Invalidated(Invalidated::All));
     assert_eq!(office.questions.len(), 1);

@@ -1,5 +1,6 @@
 use super::*;
 use crate::notifier::flows::tests::DESK;
+use crate::notifier::takeover_queue::MAX_OPEN;
 
 const ID: SubscriptionId = SubscriptionId(7);
 const OTHER_KEY: SubscriptionId = SubscriptionId(8);
@@ -13,7 +14,7 @@ fn start(deliveries: &mut Deliveries, position: u64) -> Option<NextNotify> {
 fn notified() -> Deliveries {
     let mut deliveries = owned();
     deliveries.wake(ID, Position(5));
-    assert_eq!(deliveries.next_in_queue(), Some(ID));
+    assert_eq!(deliveries.next_in_queue(MAX_OPEN), Some(ID));
     assert_eq!(start(&mut deliveries, 5), send(4097));
     deliveries
 }
@@ -25,7 +26,7 @@ fn send(cseq: u32) -> Option<NextNotify> {
 /// Returns the subscription that is queued at this time.
 fn retried(deliveries: &mut Deliveries, now: u64) -> Option<SubscriptionId> {
     deliveries.handle_timeout(Instant(now));
-    deliveries.next_in_queue()
+    deliveries.next_in_queue(MAX_OPEN)
 }
 
 fn owned() -> Deliveries {
@@ -40,11 +41,11 @@ fn one_notify_is_in_flight_and_the_next_one_has_the_newest_state() {
 
     deliveries.wake(ID, Position(6));
     deliveries.wake(ID, Position(7));
-    assert_eq!(deliveries.next_in_queue(), None);
+    assert_eq!(deliveries.next_in_queue(MAX_OPEN), None);
     deliveries.delivered(ID, Position(7), Instant(0));
 
-    assert_eq!(deliveries.next_in_queue(), Some(ID));
-    assert_eq!(deliveries.next_in_queue(), None);
+    assert_eq!(deliveries.next_in_queue(MAX_OPEN), Some(ID));
+    assert_eq!(deliveries.next_in_queue(MAX_OPEN), None);
 }
 
 #[test]
@@ -54,7 +55,7 @@ fn a_delivered_state_is_not_sent_again() {
 
     deliveries.wake(ID, Position(5));
 
-    assert!(deliveries.next_in_queue().is_none() && deliveries.dirty().is_empty());
+    assert!(deliveries.next_in_queue(MAX_OPEN).is_none() && deliveries.dirty().is_empty());
 }
 
 #[test]
@@ -79,7 +80,7 @@ fn a_phone_that_is_off_gets_one_retry_for_all_its_keys() {
     deliveries.failed(OTHER_KEY, Position(5), None, Instant(0));
 
     assert_eq!(retried(&mut deliveries, 1_000), Some(ID));
-    assert_eq!(deliveries.next_in_queue(), None);
+    assert_eq!(deliveries.next_in_queue(MAX_OPEN), None);
 }
 
 #[test]
@@ -92,7 +93,7 @@ fn after_a_refusal_for_a_busy_connection_its_notifies_wait_for_their_round() {
     assert!(!deliveries.admits(OTHER_KEY, || DESK, true));
     assert_eq!(retried(&mut deliveries, 49), None);
     assert_eq!(retried(&mut deliveries, 50), Some(ID));
-    assert_eq!(deliveries.next_in_queue(), None);
+    assert_eq!(deliveries.next_in_queue(MAX_OPEN), None);
 }
 
 #[test]
@@ -107,7 +108,7 @@ fn after_a_failure_a_change_and_an_open_flow_do_not_wait_for_the_retry() {
             deliveries.wake(ID, Position(6));
         }
 
-        assert_eq!(deliveries.next_in_queue(), Some(ID));
+        assert_eq!(deliveries.next_in_queue(MAX_OPEN), Some(ID));
     }
 }
 
@@ -117,16 +118,16 @@ fn a_slow_notify_makes_room_in_the_window_and_closes_the_flow() {
     for id in (1..=5).map(SubscriptionId) {
         deliveries.own(id, 1, Position(0));
         deliveries.wake(id, Position(5));
-        deliveries.next_in_queue();
+        deliveries.next_in_queue(MAX_OPEN);
         if deliveries.admits(id, || DESK, false) {
             deliveries.start(id, Position(5), 0, false, &format!("branch {id}").into());
         }
     }
-    assert_eq!(deliveries.next_in_queue(), None);
+    assert_eq!(deliveries.next_in_queue(MAX_OPEN), None);
 
     deliveries.slow(SubscriptionId(1), Instant(1_500));
 
-    assert_eq!(deliveries.next_in_queue(), Some(SubscriptionId(5)));
+    assert_eq!(deliveries.next_in_queue(MAX_OPEN), Some(SubscriptionId(5)));
     let waiting = deliveries.describe(SubscriptionId(5), Instant(3_500)).unwrap();
     assert_eq!((waiting.closed_for, waiting.is_due), (Some(2), true));
 }
@@ -155,13 +156,13 @@ fn changes_do_not_shorten_a_retry_after_but_a_request_of_the_watcher_does() {
     start(&mut deliveries, 5);
     deliveries.failed(ID, Position(6), pause, Instant(0));
     deliveries.wake(ID, Position(7));
-    assert_eq!(deliveries.next_in_queue(), None);
+    assert_eq!(deliveries.next_in_queue(MAX_OPEN), None);
     assert_eq!(deliveries.poll_timeout(), Some(Instant(5_000)));
 
     deliveries.clear_failures(ID);
     deliveries.wake(ID, Position(8));
 
-    assert_eq!((deliveries.next_in_queue(), deliveries.poll_timeout()), (Some(ID), None));
+    assert_eq!((deliveries.next_in_queue(MAX_OPEN), deliveries.poll_timeout()), (Some(ID), None));
 }
 
 #[test]
@@ -200,7 +201,7 @@ fn a_new_epoch_drops_the_notify_in_flight_of_the_old_one() {
     deliveries.wake(ID, Position(6));
 
     assert_eq!((same, next.as_deref()), (None, Some("z9hG4bK1")));
-    assert_eq!(deliveries.next_in_queue(), Some(ID));
+    assert_eq!(deliveries.next_in_queue(MAX_OPEN), Some(ID));
 }
 
 #[test]
@@ -239,7 +240,7 @@ fn a_reconnected_dispatcher_gets_the_pending_notifies_of_its_watchers() {
             NextHop { address: next_hop, reliable: true, has_proxy: false, is_signed: false },
         );
         deliveries.wake(id, Position(5));
-        deliveries.next_in_queue();
+        deliveries.next_in_queue(MAX_OPEN);
         deliveries.admits(id, || DESK, false);
         deliveries.start(id, Position(5), 0, false, &format!("branch {id}").into());
     }
@@ -262,7 +263,7 @@ fn the_wait_is_that_of_the_oldest_subscription_that_is_still_queued() {
     }
     assert_eq!(deliveries.waits_since(), Some(Instant(1_000)));
 
-    deliveries.next_in_queue();
+    deliveries.next_in_queue(MAX_OPEN);
     deliveries.disown(SubscriptionId(2));
 
     assert_eq!(deliveries.waits_since(), Some(Instant(3_000)));
