@@ -1,8 +1,9 @@
 //! Indexes the subscriptions of whole slots at once: after a snapshot, and for the new group of a split.
 //!
-//! A large index does not fit into the CPU cache, so each single insertion costs several cache misses. Here the keys are collected, and each
-//! index is built from its sorted keys. [`Indexes::subscription_changed`] must give the same result.
+//! A large index does not fit into the CPU cache, so each single insertion costs several cache misses. Here the indexes of subscriptions are
+//! built from their sorted keys, and the tallies from a count for each phone. [`Indexes::subscription_changed`] must give the same result.
 
+use std::collections::BTreeMap;
 use std::hint::black_box;
 use std::sync::Arc;
 
@@ -14,9 +15,16 @@ use crate::state::slots::{SlotState, Slots};
 /// Fills the tallies of indexes that have none yet. Call [`Self::count`] for each slot, and then [`Self::finish`].
 pub(super) struct Census<'a> {
     indexes: &'a mut Indexes,
-    /// The keys of the tallies that have an entry for each phone.
-    accounts_by_domain: Vec<DomainKey>,
-    udp_flows: Vec<(u64, u64)>,
+    /// The live subscriptions of each watcher with each route set, by its address in memory. The dialogs of a phone share one copy, so each
+    /// copy is parsed once. The addresses do not affect the sums.
+    phones: BTreeMap<(*const u8, u64), PhoneCount>,
+}
+
+struct PhoneCount {
+    origin: Option<Origin>,
+    /// The first of the [`domain_keys`], which depends only on the watcher.
+    own_domain: Option<DomainKey>,
+    count: usize,
 }
 
 impl Indexes {
@@ -38,7 +46,7 @@ impl Indexes {
                 }
                 census.indexes.note_watcher(id, None, Some(subscription));
             }
-            // These are the state, and no changes of it that watchers must be notified of.
+            // A restore changes no subscription, so no watcher is notified.
             census.indexes.changed_watchers.clear();
         }
         census.finish();
@@ -50,42 +58,54 @@ impl Indexes {
 
 impl Census<'_> {
     pub fn of(indexes: &mut Indexes) -> Census<'_> {
-        Census { indexes, accounts_by_domain: Vec::new(), udp_flows: Vec::new() }
+        Census { indexes, phones: BTreeMap::new() }
     }
 
     /// Counts the subscriptions of a slot, which are in the CPU cache afterwards.
     pub fn count(&mut self, slot: &SlotState) {
         prefetch_subscriptions(slot);
         for subscription in slot.subscriptions.values() {
-            self.indexes.owners.replace(None, Some(subscription.owner));
+            self.indexes.owners.add(subscription.owner, 1);
             if !subscription.is_live() {
                 self.indexes.ended += 1;
                 continue;
             }
-            let watcher = subscription.dialog.watcher();
+            let dialog = &subscription.dialog;
             if subscription.needs_vouch() {
-                self.indexes.vouched.replace(None, Some(PresentityKey::restored(watcher)));
+                self.indexes.vouched.add(PresentityKey::restored(dialog.watcher()), 1);
             }
-            let domains = domain_keys((watcher, subscription.dialog.presentity()));
-            self.accounts_by_domain.extend(domains.into_iter().flatten());
-            let route = first_route(subscription);
-            if let Some(origin) = route.and_then(|route| Origin::of(route, account_hash(watcher))) {
-                self.indexes.sources.replace(None, Some(origin.network));
-                self.indexes.listeners.replace(None, Some(origin.listener));
-                self.udp_flows.extend(origin.udp_flow);
+            let account = account_hash(dialog.watcher());
+            let [own_domain, other_domain] = domain_keys((dialog.watcher(), dialog.presentity()));
+            if let Some(key) = other_domain {
+                self.indexes.accounts_by_domain.add(key, 1);
             }
+            let phone = self.phones.entry((dialog.route_lines().as_ptr(), account)).or_insert_with(|| {
+                let origin = first_route(subscription).and_then(|route| Origin::of(route, account));
+                PhoneCount { origin, own_domain, count: 0 }
+            });
+            phone.count += 1;
         }
     }
 
     pub fn finish(self) {
-        self.indexes.accounts_by_domain = tally(self.accounts_by_domain);
-        self.indexes.udp_flows = tally(self.udp_flows);
+        for PhoneCount { origin, own_domain, count } in self.phones.into_values() {
+            if let Some(key) = own_domain {
+                self.indexes.accounts_by_domain.add(key, count);
+            }
+            let Some(Origin { network, listener, udp_flow }) = origin else { continue };
+            self.indexes.sources.add(network, count);
+            self.indexes.listeners.add(listener, count);
+            if let Some(udp_flow) = udp_flow {
+                self.indexes.udp_flows.add(udp_flow, count);
+            }
+        }
     }
 }
 
-fn tally<K: Ord + Copy>(mut keys: Vec<K>) -> Tally<K> {
-    keys.sort_unstable();
-    Tally(keys.chunk_by(K::eq).map(|equal| (equal[0], equal.len())).collect())
+impl<K: Ord> Tally<K> {
+    fn add(&mut self, key: K, count: usize) {
+        *self.0.entry(key).or_default() += count;
+    }
 }
 
 /// Loads the fields that a census and a split use into the CPU cache. The CPU overlaps the cache misses of a loop this short, but not those
@@ -96,8 +116,7 @@ fn prefetch_subscriptions(slot: &SlotState) {
         let dialog = &subscription.dialog;
         black_box((Arc::strong_count(subscription), subscription.owner, subscription.epoch));
         black_box((subscription.ended, dialog.numbers.is_vouched));
-        black_box(
-            [dialog.watcher(), dialog.presentity(), dialog.route_lines()].map(|text| text.bytes().next()),
-        );
+        black_box(dialog.route_lines());
+        black_box([dialog.watcher(), dialog.presentity()].map(|text| text.bytes().next()));
     }
 }
