@@ -14,7 +14,7 @@ const KEPT: usize = 8_192;
 /// The watchers that one search checks, and the subscriptions that it returns. Their ids must fit into one command.
 const CHECKED: usize = 20_000;
 const FOUND: usize = 3_000;
-/// The pending subscriptions among these. Most others of a long record belong to phones that are switched off.
+/// The pending subscriptions that a search returns. Phones that are switched off can make that record long.
 const FOUND_PENDING: usize = FOUND / 3;
 
 #[derive(Debug, Default)]
@@ -47,7 +47,8 @@ impl RecentChanges {
         let Some(delivered) = shard.node(lost) else { return BTreeMap::new() };
         let mut found = BTreeSet::new();
         if seen.is_none() {
-            found.extend(delivered.pending.iter().take(FOUND_PENDING));
+            // From the end, because the takeover reaches the first slots first.
+            found.extend(delivered.pending.iter().rev().take(FOUND_PENDING));
         }
         // Only pending subscriptions lack a change from before the last recorded delivery. A search of those changes would take several
         // calls, and the watchers of the newest changes would wait for all of them.
