@@ -236,12 +236,13 @@ pub fn write(entity: &str, dialogs: &[CallDialog<'_>]) -> (Bytes, usize) {
     (page.into(), version_at)
 }
 
-/// Returns whether a composed document has no live dialog.
+/// Like [`is_idle`], for a document that was composed here. Most entries of a list have no dialog at all, and need no parsing.
+pub fn is_composed_idle(document: &[u8]) -> bool {
+    document.ends_with(b"\">\n</dialog-info>\n") || is_idle(document)
+}
+
+/// Returns whether a document is well-formed and has no live dialog.
 pub fn is_idle(document: &[u8]) -> bool {
-    // Most entries of a list have no dialog at all, and a takeover sends thousands of lists.
-    if document.ends_with(b"\">\n</dialog-info>\n") {
-        return true;
-    }
     let info = DialogInfo::parse(document, &DocumentLimits::COMPOSED);
     info.is_ok_and(|info| info.dialogs().all(|dialog| dialog.state == DialogState::Terminated))
 }

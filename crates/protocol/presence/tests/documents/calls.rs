@@ -3,7 +3,8 @@
 use presence::call::{CallPhase, LiveCall};
 use presence::compositor::{Contribution, SourceOrigin, View, dialogs};
 use presence::format::dialog_info::{
-    DialogInfo, Direction, MAX_CALLS, Selector, is_idle, merge, select, with_times, without_times,
+    DialogInfo, Direction, MAX_CALLS, Selector, is_composed_idle, is_idle, merge, select, with_times,
+    without_times,
 };
 use presence::format::pidf::DocumentLimits;
 use presence::package::{self, EventState};
@@ -198,7 +199,9 @@ fn the_presence_of_a_pbx_does_not_outlast_its_dialog_on_the_lamp() {
     let ended = info(&dialog("a", "terminated", ""));
     let statuses = [source("vedette-pbx:a:presence", &busy)];
     let is_dark = |reports: &[Contribution]| {
-        is_idle(&dialogs::compose(View::Watcher, ENTITY, reports, &statuses, false).document)
+        let document = dialogs::compose(View::Watcher, ENTITY, reports, &statuses, false).document;
+        assert_eq!(is_composed_idle(&document), is_idle(&document));
+        is_idle(&document)
     };
 
     assert!(is_dark(&[source("vedette-pbx:a:dialog", &ended)]));

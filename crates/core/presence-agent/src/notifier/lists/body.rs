@@ -296,7 +296,7 @@ impl List {
     fn is_busy(&self, state: &WatchState) -> bool {
         let WatchState::Active(shown) = state else { return false };
         match self.subscription.dialog.event() {
-            package::DIALOG => !dialog_info::is_idle(&shown.document),
+            package::DIALOG => !dialog_info::is_composed_idle(&shown.document),
             package::PRESENCE => shown.basic == Basic::Open || !shown.notes.is_empty(),
             _ => true,
         }
