@@ -20,7 +20,7 @@ pub(crate) struct Lateness {
 
 /// A manager is late if its inputs wait this long, or an entry is this much older than usual.
 const MAX_DELAY: Duration = Duration::from_millis(100);
-/// How long it then counts as late.
+/// How long a manager then counts as late.
 const LATE_FOR: Duration = Duration::from_secs(1);
 /// The usual age rises by at most the time that passes, divided by this number. So a delay of a second counts as late for 90 s.
 const RISE_DIVISOR: u32 = 100;
@@ -38,9 +38,10 @@ impl Lateness {
         }
     }
 
-    /// Returns how many pieces of work may be open for which no lamp waits. `usual` is the number while the manager keeps up.
+    /// Returns how many pieces of background work may be open. `usual` is the number while the manager keeps up.
     pub fn background_limit(&self, usual: usize, now: Instant) -> usize {
-        if now < self.late_until { usual.div_ceil(BACKGROUND_DIVISOR) } else { usual }
+        let is_late = now < self.late_until || self.input_delay >= MAX_DELAY;
+        if is_late { usual.div_ceil(BACKGROUND_DIVISOR) } else { usual }
     }
 }
 
@@ -60,9 +61,10 @@ mod tests {
     }
 
     #[test]
-    fn inputs_that_wait_slow_the_background_down_although_the_log_is_in_time() {
+    fn inputs_that_wait_slow_the_background_down_although_the_log_is_quiet_or_in_time() {
         let mut lateness = Lateness { input_delay: MAX_DELAY, ..Lateness::default() };
 
+        assert_eq!(lateness.background_limit(32, Instant(0)), 1);
         assert_eq!(limit_after(&mut lateness, 0..1_000, 5), 1);
     }
 

@@ -62,6 +62,12 @@ impl Context<'_> {
         self.unavailable_reason().or(self.status.withdrawn.then_some("Manager Is Drained"))
     }
 
+    /// Returns the time up to which inputs are handled. The wait for a response is measured by it, because the response may be in the queue.
+    pub fn input_time(&self) -> sip::Instant {
+        let delay = self.status.lateness.input_delay.as_millis() as u64;
+        sip::Instant(self.now.monotonic.0.saturating_sub(delay))
+    }
+
     /// See [`Lateness::background_limit`].
     pub fn background_limit(&self, usual: usize) -> usize {
         self.status.lateness.background_limit(usual, self.now.monotonic)

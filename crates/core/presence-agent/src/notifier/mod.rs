@@ -274,7 +274,7 @@ impl Notifier {
 
     /// Returns whether the response belongs to a NOTIFY, or to a request to a peer.
     pub fn handle_response(&mut self, cx: &mut Context<'_>, response: &Message) -> bool {
-        let Some(Completed { tag, status, retry_after }) = self.clients.receive(response, cx.now.monotonic)
+        let Some(Completed { tag, status, retry_after }) = self.clients.receive(response, cx.input_time())
         else {
             return self.peers.handle_response(cx, response);
         };
@@ -301,10 +301,9 @@ impl Notifier {
 
     pub fn handle_timeout(&mut self, cx: &mut Context<'_>) {
         self.continue_scan(cx);
-        // The response to a NOTIFY may wait in the queue of inputs, so its timers run as late as the inputs. Otherwise a queue longer than
-        // Timer E would cause a retransmission of every NOTIFY. These would use up the allowance, and their responses would keep the queue full.
-        let input_delay = cx.status.lateness.input_delay.as_millis() as u64;
-        self.clients.handle_timeout(Instant(cx.now.monotonic.0.saturating_sub(input_delay)));
+        // By the real time, a queue longer than Timer E would cause a retransmission of every NOTIFY. These would use up the allowance, and
+        // their responses would keep the queue full.
+        self.clients.handle_timeout(cx.input_time());
         self.handle_client_outputs(cx);
         self.run_size_checks(cx);
         self.deliveries.handle_timeout(cx.now.monotonic);
@@ -734,7 +733,7 @@ impl Notifier {
 
     /// Returns for how long the NOTIFY in flight has had no response.
     fn age_of_notify(&self, cx: &Context<'_>, id: SubscriptionId) -> Option<Duration> {
-        self.clients.age(&self.deliveries.in_flight(id)?.branch, cx.now.monotonic)
+        self.clients.age(&self.deliveries.in_flight(id)?.branch, cx.input_time())
     }
 
     /// Returns whether the dispatcher of a subscription takes no NOTIFYs at present.

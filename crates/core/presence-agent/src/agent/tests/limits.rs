@@ -128,6 +128,22 @@ fn a_notify_is_not_retransmitted_while_its_response_may_wait_among_the_inputs() 
 }
 
 #[test]
+fn a_response_that_arrived_in_time_counts_although_it_is_handled_after_timer_f() {
+    let mut manager = Manager::start(config(true), None);
+    let parse = |bytes| Message::parse(bytes, &MessageLimits::default()).unwrap();
+    manager.request("SUBSCRIBE sip:bob@lab.test", "", "");
+    let notify = parse(std::mem::take(&mut manager.sent).into());
+    manager.request("PUBLISH sip:bob@lab.test", "", BODY);
+    manager.agent.set_input_delay(Duration::from_secs(2));
+    let later = Now { monotonic: now().monotonic + Duration::from_secs(33), ..now() };
+
+    manager.agent.handle_response(&parse(ResponseWriter::new(&notify, 200).finish()), later);
+    manager.perform_at(later);
+
+    assert!(manager.sent.contains("<basic>open</basic>"), "the next NOTIFY follows: {}", manager.sent);
+}
+
+#[test]
 fn a_notify_waits_for_a_free_transaction_and_does_not_fail() {
     let mut config = config(true);
     config.limits.client_transactions = 1;
