@@ -23,9 +23,16 @@ pub(crate) struct ListWatchers {
     /// these watches.
     lists: BTreeMap<SubscriptionId, (Arc<Subscription>, Box<[PresentityKey]>)>,
     /// Billing's decision about each watch.
-    index: BTreeMap<(PresentityKey, SubscriptionId), WatcherStatus>,
+    index: BTreeMap<(HashedKey, SubscriptionId), WatcherStatus>,
     /// The presentities whose lists have changed since [`Self::take_changed`].
-    changed: BTreeSet<PresentityKey>,
+    changed: BTreeSet<HashedKey>,
+}
+
+/// Ordered by its hash. A search among many keys would otherwise load the text of each key that it passes from memory.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct HashedKey {
+    hash: u64,
+    key: PresentityKey,
 }
 
 /// A watch of a presentity.
@@ -33,6 +40,12 @@ struct Found<'a> {
     id: SubscriptionId,
     subscription: &'a Subscription,
     is_pending: bool,
+}
+
+impl HashedKey {
+    fn of(key: &PresentityKey) -> HashedKey {
+        HashedKey { hash: placement::hash(key.as_str().as_bytes()), key: key.clone() }
+    }
 }
 
 impl ListWatchers {
@@ -58,7 +71,7 @@ impl ListWatchers {
         if wants_all {
             keys.extend(self.index.keys().map(|(key, _)| key.clone()));
         }
-        keys.into_iter().map(|key| (key.clone(), self.of(&key).next().is_some())).collect()
+        keys.into_iter().map(|HashedKey { key, .. }| (key.clone(), self.of(&key).next().is_some())).collect()
     }
 
     /// Takes the record of a subscription, `None` if it has ended. Returns the presentities whose watchers have changed.
@@ -93,13 +106,13 @@ impl ListWatchers {
             }));
         }
         let mut changed: Vec<_> = before.into_iter().filter(|key| !watches.contains_key(key)).collect();
-        changed.iter().for_each(|key| _ = self.index.remove(&(key.clone(), id)));
+        changed.iter().for_each(|key| _ = self.index.remove(&(HashedKey::of(key), id)));
         for (key, billing) in &watches {
-            if self.index.insert((key.clone(), id), *billing) != Some(*billing) {
+            if self.index.insert((HashedKey::of(key), id), *billing) != Some(*billing) {
                 changed.push(key.clone());
             }
         }
-        self.changed.extend(changed.iter().cloned());
+        self.changed.extend(changed.iter().map(HashedKey::of));
         // Without this condition each agent would hold the lists of the whole cluster. Its own lists are needed for its feed.
         let is_needed = !watches.is_empty() || env.slots.group_of(id.slot()) == env.config.group;
         if let Some(subscription) = subscription.filter(|_| is_needed) {
@@ -113,8 +126,8 @@ impl ListWatchers {
         &self,
         key: &PresentityKey,
     ) -> impl Iterator<Item = (SubscriptionId, &Subscription, WatcherStatus)> {
-        let found =
-            self.index.range((key.clone(), SubscriptionId(0))..=(key.clone(), SubscriptionId(u64::MAX)));
+        let key = HashedKey::of(key);
+        let found = self.index.range((key.clone(), SubscriptionId(0))..=(key, SubscriptionId(u64::MAX)));
         found.filter_map(|((_, id), billing)| Some((*id, &*self.lists.get(id)?.0, *billing)))
     }
 }
