@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -38,7 +38,7 @@ use crate::planted::Planted;
 use crate::propose::Proposals;
 use crate::random::SeededRandom;
 use crate::snapshots::format::{Snapshot, SnapshotError};
-use crate::snapshots::{SnapshotData, Snapshots};
+use crate::snapshots::{SnapshotData, Snapshots, pace};
 
 /// Pause after a snapshot could not be written.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
@@ -46,7 +46,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(5);
 const ENTRY_COST: u64 = 1024;
 /// Applying a byte of commands takes about as long as reading this many bytes of a snapshot.
 const COMMAND_COST: u64 = 4;
-/// A snapshot is delayed by up to a second for this many bytes, which is over ten times as long as writing them takes.
+/// A snapshot is delayed by up to a second for this many bytes, which is eight times as long as writing them takes.
 const STAGGERED_PER_SECOND: u64 = 4 << 20;
 const MAX_STAGGER: Duration = Duration::from_secs(120);
 
@@ -108,6 +108,8 @@ pub struct Progress {
     members: Mutex<Arc<Membership>>,
     /// Notified when the log since the last snapshot is long enough for another one.
     pub snapshot_due: Notify,
+    /// A backup, an erasure or a split waits for a snapshot, so it is written at full speed.
+    pub is_snapshot_awaited: AtomicBool,
     /// The last entry of the newest snapshot that this node has begun to write.
     pub snapshot_begun: watch::Sender<Option<LogId>>,
 }
@@ -126,6 +128,7 @@ struct Position {
 pub struct SnapshotBuilder {
     proposals: Arc<Proposals>,
     snapshots: Arc<Snapshots>,
+    progress: Arc<Progress>,
     position: Position,
     capture: oneshot::Receiver<SnapshotChunks>,
     topology: watch::Receiver<Arc<Topology>>,
@@ -415,6 +418,7 @@ impl RaftStateMachine<TypeConfig> for Applier {
         SnapshotBuilder {
             proposals: self.proposals.clone(),
             snapshots: self.snapshots.clone(),
+            progress: self.progress.clone(),
             position: self.position.clone(),
             capture,
             topology: self.splits.topology.clone(),
@@ -462,7 +466,9 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
         let group = proposals.group;
         let metrics = &proposals.metrics;
         let started = Instant::now();
-        let failure = match self.build().await {
+        let built = self.build().await;
+        self.progress.is_snapshot_awaited.store(false, Ordering::Relaxed);
+        let failure = match built {
             Ok(snapshot) => {
                 self.snapshots.forget_failure();
                 metrics.snapshots_written.increment(1);
@@ -502,6 +508,8 @@ impl SnapshotBuilder {
         }
         let snapshots = self.snapshots.clone();
         let header = self.position.header(self.proposals.group.0);
+        let progress = self.progress.clone();
+        let chunks = pace::slowly(chunks, move || progress.is_snapshot_awaited.load(Ordering::Relaxed));
         let (done, written) = oneshot::channel();
         // If the receiver is gone, the node is being stopped.
         machine::in_background("snapshot", move || drop(done.send(snapshots.write(header, chunks))))?;

@@ -374,6 +374,7 @@ impl RaftGroup {
 
     /// Starts a snapshot of the present state unless one is being written; it becomes the current one.
     pub async fn write_snapshot(&self) -> Result<(), Stopped> {
+        self.0.network.progress.is_snapshot_awaited.store(true, Ordering::Relaxed);
         self.0.raft.trigger().snapshot().await.map_err(|_| Stopped)
     }
 

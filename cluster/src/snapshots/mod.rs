@@ -12,6 +12,7 @@
 //! The functions that read or write a file block; call them from a thread that may.
 
 pub mod format;
+pub mod pace;
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
