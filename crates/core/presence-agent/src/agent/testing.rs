@@ -4,6 +4,7 @@ use bytes::Bytes;
 use placement::{GroupId, PresentityKey, Slot, Urgency};
 use presence::status::Status;
 use presence::time::Timestamp;
+use proto::v1;
 use proto::v1::command::Kind;
 use sip::{Instant, Message, MessageLimits};
 
@@ -39,6 +40,27 @@ pub struct Manager {
     /// This slot leaves the group, as in a split, between the proposal of the next subscription and its entry.
     pub moving_slot: Option<Slot>,
     index: u64,
+}
+
+impl Agent {
+    /// Proposes to give all subscriptions to a silent manager whose watchers have the present state.
+    pub fn give_to_silent_manager(&mut self) {
+        let node = 77;
+        let upto = self.shard.position().0;
+        let ids = self.shard.subscriptions_after(None).map(|(id, _)| id.0).collect();
+        for command in [
+            Kind::Boot(v1::Boot { node, incarnation: 1, ..v1::Boot::default() }),
+            Kind::Delivered(v1::Delivered { node, upto, ..v1::Delivered::default() }),
+            Kind::MoveSubscriptions(v1::MoveSubscriptions { term: 1, to: node, ids }),
+        ] {
+            self.outbox.propose(Waiting::Nothing, command);
+        }
+    }
+
+    /// Does what new rules of a domain cause.
+    pub fn reapply_domain_rules(&mut self, now: Now) {
+        self.notifier.handle_domain_rules(&mut context!(self, now));
+    }
 }
 
 impl Manager {

@@ -16,7 +16,7 @@ use sip::Instant;
 
 use crate::notifier::flows::{ClosedFlows, FlowId, RETRIES, Repeats, Windows};
 use crate::notifier::send_queue::SendQueue;
-use crate::notifier::takeover_queue::TakeoverQueue;
+use crate::notifier::takeover_queue::{Repeat, SLOW_PER_TICK, TakeoverQueue};
 use crate::shard::{Subscription, SubscriptionId};
 use crate::values::next_hop::NextHop;
 
@@ -67,8 +67,8 @@ struct Delivery {
     turn: Turn,
     /// The watcher may lack something that no position shows.
     is_stale: bool,
-    /// The first NOTIFY of this owner is still to be sent, and probably has no news; see [`Deliveries::postpone`].
-    is_postponed: bool,
+    /// Set while the first NOTIFY of this owner is still to be sent, and probably has no news; see [`Deliveries::postpone`].
+    postponed: Option<Repeat>,
 }
 
 /// Where a subscription waits to send. Entries are not removed from the queues, so an entry is skipped if its subscription has `None`.
@@ -177,16 +177,39 @@ impl Deliveries {
     }
 
     /// Lets the first NOTIFY of a list wait in the [`TakeoverQueue`]. Call it before the list is woken.
-    pub fn postpone(&mut self, id: SubscriptionId) {
+    pub fn postpone(&mut self, id: SubscriptionId, repeat: Repeat) {
         if let Some(delivery) = self.owned.get_mut(&id) {
-            delivery.is_postponed = true;
+            delivery.postponed = Some(repeat);
+        }
+    }
+
+    /// Ends the slow pace of a postponed list.
+    pub fn hurry(&mut self, id: SubscriptionId) {
+        if let Some(repeat) = self.owned.get_mut(&id).and_then(|delivery| delivery.postponed.as_mut()) {
+            *repeat = Repeat::Soon;
+        }
+        self.takeover.hurry(id);
+    }
+
+    /// Returns the number of lists that wait for [`Self::tick`]. They are dirty, although their watchers very probably have the newest state.
+    pub fn count_slow(&self) -> usize {
+        self.takeover.count_slow()
+    }
+
+    /// Gives the next lists with the slow pace their turn.
+    pub fn tick(&mut self) {
+        for _ in 0..SLOW_PER_TICK {
+            let Some(id) = self.takeover.first_slow() else { return };
+            self.hurry(id);
         }
     }
 
     /// Undoes [`Self::postpone`], because the watcher waits for the NOTIFY.
     pub fn promote(&mut self, id: SubscriptionId) {
-        let Some(delivery) = self.owned.get_mut(&id).filter(|delivery| delivery.is_postponed) else { return };
-        delivery.is_postponed = false;
+        let Some(delivery) = self.owned.get_mut(&id).filter(|delivery| delivery.postponed.is_some()) else {
+            return;
+        };
+        delivery.postponed = None;
         self.moved = true;
         if self.takeover.remove(id) {
             self.wake(id, Position::default());
@@ -194,7 +217,7 @@ impl Deliveries {
     }
 
     pub fn is_postponed(&self, id: SubscriptionId) -> bool {
-        self.owned.get(&id).is_some_and(|delivery| delivery.is_postponed)
+        self.owned.get(&id).is_some_and(|delivery| delivery.postponed.is_some())
     }
 
     /// Returns whether the versions of the documents go on by one in this epoch, because this node has sent all earlier ones.
@@ -299,8 +322,8 @@ impl Deliveries {
         if delivery.in_flight.is_some() || delivery.turn != Turn::None {
             return;
         }
-        if delivery.is_postponed {
-            self.takeover.push(id);
+        if let Some(repeat) = delivery.postponed {
+            self.takeover.push(id, repeat);
         } else {
             delivery.turn = Turn::InQueue;
             self.queue.push(id);
@@ -419,7 +442,7 @@ impl Deliveries {
     pub fn skip(&mut self, id: SubscriptionId, due: Position) {
         let Some(delivery) = self.owned.get_mut(&id) else { return };
         (delivery.delivered, delivery.is_stale) = (delivery.delivered.max(due), false);
-        delivery.is_postponed = false;
+        delivery.postponed = None;
         delivery.clear_failures();
         self.dirty.remove(&id);
         self.moved = true;
@@ -444,7 +467,7 @@ impl Deliveries {
         }
         delivery.sent += 1;
         // A full state clears the lamps that it lacks, so its further NOTIFYs must not wait.
-        delivery.is_postponed = false;
+        delivery.postponed = None;
         let version = delivery.version;
         (delivery.version, delivery.is_stale) = (version + u32::from(has_body), false);
         // Until the response arrives, the watcher may have either document.

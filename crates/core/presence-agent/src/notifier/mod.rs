@@ -42,7 +42,7 @@ use entry_times::EntryTimes;
 use feature_keys::FeatureKeys;
 use flow_signs::WantedProbes;
 use flows::SizeLimits;
-use lists::Lists;
+use lists::{Lists, News};
 use old_flows::OldFlows;
 use pacing::Pacing;
 use partial_documents::PartialDocuments;
@@ -58,6 +58,7 @@ use sip::control::BUSY_CONNECTION;
 use sip::transaction::{ClientOutput, ClientTransactions, Completed};
 use sip::{Instant, Message};
 use size_signs::SizeChecks;
+use takeover_queue::Repeat;
 pub(crate) use watchers::ListWatchers;
 
 use crate::context::pending::Waiting;
@@ -175,7 +176,7 @@ impl Notifier {
 
     /// Returns the numbers of the owned subscriptions, and of those whose watchers lack the newest state.
     pub fn counts(&self) -> (usize, usize) {
-        (self.deliveries.len(), self.deliveries.dirty().len())
+        (self.deliveries.len(), self.deliveries.dirty().len().saturating_sub(self.deliveries.count_slow()))
     }
 
     /// Returns the age of the oldest NOTIFY that waits for the lease, a dispatcher or a free transaction.
@@ -224,9 +225,10 @@ impl Notifier {
         let dirty = self.deliveries.dirty();
         let unknown = NodeState::default();
         let known = shard.node(node).unwrap_or(&unknown);
-        // Every new owner notifies a list, so a postponed list needs no record. Thousands of them would hold `upto` back, and the next
-        // takeover would repeat all changes since.
-        let unrecorded = dirty.difference(&known.pending).filter(|id| !self.deliveries.is_postponed(**id));
+        // Every new owner notifies a list, so a postponed list without news needs no record. Thousands of them would hold `upto` back,
+        // and the next takeover would repeat all changes since.
+        let needs_record = |id| !self.deliveries.is_postponed(id) || self.lists.news(id) != News::Nothing;
+        let unrecorded = dirty.difference(&known.pending).filter(|id| needs_record(**id));
         let mut now_pending: Vec<_> = unrecorded.map(|id| id.0).take(MAX_NAMED + 1).collect();
         let is_complete = now_pending.len() <= MAX_NAMED;
         now_pending.truncate(MAX_NAMED);
@@ -314,6 +316,7 @@ impl Notifier {
     pub fn needs_ticks(&self) -> bool {
         self.rules_walk.is_some()
             || self.lists.needs_ticks()
+            || self.deliveries.count_slow() > 0
             || self.peers.has_watches()
             || !self.rechecks.is_empty()
             || !self.leftovers.is_empty()
@@ -324,6 +327,7 @@ impl Notifier {
     pub fn tick(&mut self, cx: &mut Context<'_>) {
         self.run_rules(cx);
         self.lists.tick(cx);
+        self.deliveries.tick();
         self.peers.tick(cx);
         self.rechecks.forget_old(cx.now.monotonic);
         self.rechecks.forget_removed(|id| cx.shard.subscription(id).is_some());
@@ -507,25 +511,35 @@ impl Notifier {
         };
         let may_be_due = has_no_position || is_recorded_as_due;
         // A scan after a snapshot also finds lists that this node has notified. They get only what has changed, and get it at once.
-        let may_wait = !self.deliveries.has(id)
-            && !is_recorded_as_due
-            && live.is_some_and(|live| is_unchanged_list(cx, &live.dialog, from));
+        let may_wait = !self.deliveries.has(id) && !is_recorded_as_due;
+        let repeat = live.filter(|_| may_wait).and_then(|live| Repeat::of(cx, &live.dialog, from));
         self.own(cx, id, if may_be_due { Position::default() } else { due });
-        if may_wait {
-            self.deliveries.postpone(id);
+        if let Some(repeat) = repeat {
+            self.deliveries.postpone(id, repeat);
+        }
+        // The former owner may not have asked about that report.
+        if live.is_some_and(|live| self.has_reported_entry(&live.dialog, cx.now.monotonic)) {
+            self.lists.authorise_all(cx, id);
         }
         log_subscription!(
             live.filter(|_| !may_be_due),
             "The watcher has the newest state from the previous owner"
         );
         self.wake(cx, id);
-        if has_no_position {
+        // A postponed list is new here, so it reads all its entries anyway.
+        if has_no_position && repeat.is_none() {
             self.lists.mark_all(id);
             self.deliveries.compare_again(id);
         }
         // The rules may have changed while the subscription had no working owner, and a blocked watcher would then keep
         // getting NOTIFYs.
         self.apply_rules(cx, id, may_be_due);
+    }
+
+    /// Returns whether billing has lately reported an entry of a list, or the domain of one.
+    fn has_reported_entry(&self, dialog: &Dialog, now: Instant) -> bool {
+        let mut addresses = dialog.watches().iter().flat_map(|watch| [&watch.entry, &watch.main]);
+        addresses.any(|address| self.rechecks.is_named_lately(address, now))
     }
 
     pub fn wake_watchers(&mut self, cx: &mut Context<'_>, key: &PresentityKey) {
@@ -756,17 +770,6 @@ fn dispatcher_of(cx: &Context<'_>, id: SubscriptionId, stored: Option<NextHop>) 
     }
     let dialog = &cx.shard.subscription(id)?.dialog;
     Some(cx.env.ways.dispatcher_of(stored.or_else(|| NextHop::of(dialog))?, dialog))
-}
-
-/// Returns whether this is a list, and no entry in this group has changed since the last recorded deliveries of `owner`. That decides only
-/// the order of the NOTIFYs: the entries of other groups and of peers have no position here.
-fn is_unchanged_list(cx: &Context<'_>, dialog: &Dialog, owner: NodeId) -> bool {
-    let Some(owner) = cx.shard.node(owner).filter(|_| dialog.is_list()) else { return false };
-    dialog.watches().iter().all(|watch| {
-        let main = if watch.main.is_empty() { &watch.entry } else { &watch.main };
-        let presentity = cx.shard.presentity_of(main);
-        presentity.is_none_or(|presentity| presentity.position_of(dialog.event()) <= owner.delivered_upto)
-    })
 }
 
 fn is_of_peer(cx: &Context<'_>, dialog: &Dialog) -> bool {

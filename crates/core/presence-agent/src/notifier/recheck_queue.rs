@@ -175,9 +175,8 @@ impl RecheckQueue {
 
     /// Schedules a subscription that is new to this node or was refreshed, if its watcher or its presentity was reported lately.
     pub fn schedule(&mut self, id: SubscriptionId, watcher: &str, presentity: &str, now: Instant) {
-        let is_recent = |report: Report| now - report.at < Self::LATELY && !broken(Mutant::ReportsIgnored);
-        let is_named = [watcher, presentity].iter().filter_map(|party| self.last_named(party)).any(is_recent);
-        let is_among_all = self.all.is_some_and(is_recent);
+        let is_named = self.is_named_lately(watcher, now) || self.is_named_lately(presentity, now);
+        let is_among_all = self.all.is_some_and(|report| report.has_effect(now));
         if is_named || is_among_all && self.to_deactivate.contains(&id) {
             self.add(id, watcher);
         } else if is_among_all {
@@ -193,7 +192,7 @@ impl RecheckQueue {
         mut subscriptions: impl Iterator<Item = (SubscriptionId, &'a str, &'a str)>,
         now: Instant,
     ) {
-        if self.all.is_some_and(|all| now - all.at < Self::LATELY) && !broken(Mutant::ReportsIgnored) {
+        if self.all.is_some_and(|report| report.has_effect(now)) {
             if subscriptions.next().is_some() {
                 self.walk_once_more();
             }
@@ -348,6 +347,11 @@ impl RecheckQueue {
         self.last_report(address).is_some_and(|reported| reported.count > count)
     }
 
+    /// Returns whether a report that still has effect names an address or its domain.
+    pub fn is_named_lately(&self, address: &str, now: Instant) -> bool {
+        self.last_named(address).is_some_and(|report| report.has_effect(now))
+    }
+
     /// A walk that began again would never reach the last accounts while reports are frequent.
     fn walk_once_more(&mut self) {
         self.fast_walk.get_or_insert(Walk::new(None)).extend();
@@ -393,6 +397,12 @@ impl RecheckQueue {
         let reported = self.reported.get(account).copied();
         let of_domain = account.rfind('@').and_then(|at| self.reported.get(&account[at..])).copied();
         reported.into_iter().chain(of_domain).max_by_key(|reported| reported.count)
+    }
+}
+
+impl Report {
+    fn has_effect(self, now: Instant) -> bool {
+        now - self.at < RecheckQueue::LATELY && !broken(Mutant::ReportsIgnored)
     }
 }
 

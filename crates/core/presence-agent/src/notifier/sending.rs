@@ -13,7 +13,7 @@ use proto::v1::command::Kind;
 use super::deliveries::NextNotify;
 use super::feature_keys::Occasion;
 use super::flows::{FlowId, SMALL};
-use super::lists::Readiness;
+use super::lists::{News, Readiness};
 use super::notify::{Body, Notify, renewed_flow};
 use super::{Notifier, NotifyTarget, dispatcher_of, is_of_peer, takeover_queue, watch};
 use crate::context::pending::Waiting;
@@ -53,8 +53,10 @@ impl Notifier {
             if let Some((id, user)) = self.peers.next_changed() {
                 self.lists.mark_entry(id, &user);
             } else if let Some(id) = self.lists.next_woken() {
-                if self.deliveries.is_postponed(id) && self.lists.has_had_change(id) {
-                    self.deliveries.promote(id);
+                match self.deliveries.is_postponed(id).then(|| self.lists.news(id)) {
+                    Some(News::Change) => self.deliveries.promote(id),
+                    Some(News::Possible) => self.deliveries.hurry(id),
+                    Some(News::Nothing) | None => {}
                 }
                 self.deliveries.compare_again(id);
                 self.continue_fetch(cx, id);

@@ -1,18 +1,23 @@
 //! The order of the NOTIFYs after a takeover or a start.
 
+use std::ops::RangeInclusive;
+
 use placement::{NodeId, PresentityKey};
 use presence::status::Status;
 use proto::v1;
 use proto::v1::command::Kind;
 
-use super::takeover_queue::MAX_OPEN;
+use super::takeover_queue::{MAX_OPEN, SLOW_PER_TICK};
 use crate::agent::testing::{Manager, config};
 use crate::api::{ApiRequest, ApiTicket, SetSource, SourceState, Write};
+use crate::auth::{Authorisation, BillingDecision, Invalidated, Subject};
 use crate::config::AgentConfig;
 use crate::driver::Input;
 use crate::subscriber::testing::Office;
 
 const LISTS: usize = MAX_OPEN + 8;
+/// The lists that ten ticks repeat. A takeover brings a few further ticks.
+const A_SLOW_SECOND: RangeInclusive<usize> = 8 * SLOW_PER_TICK..=13 * SLOW_PER_TICK;
 
 #[test]
 fn a_new_manager_notifies_a_moved_watcher_only_if_the_previous_owner_may_not_have() {
@@ -35,6 +40,64 @@ fn a_new_manager_notifies_a_moved_watcher_only_if_the_previous_owner_may_not_hav
         assert_eq!(new.with_context(|cx| cx.shard.owners().collect::<Vec<_>>()), [NodeId(9)]);
         assert_eq!(new.sent.is_empty(), is_delivered, "{}", new.sent);
     }
+}
+
+#[test]
+fn a_new_owner_repeats_unchanged_lists_at_a_slow_pace() {
+    let (mut office, calls) = office_with_unchanged_lists();
+
+    take_over(&mut office);
+
+    assert!(A_SLOW_SECOND.contains(&office.notified.len()), "{}", office.notified.len());
+    assert_eq!(office.agent.counts().dirty, 0, "an alert would report late lamps");
+    office.wait(100 * LISTS as u64);
+    assert!(calls.iter().all(|call| office.notified[call].len() == 1));
+}
+
+#[test]
+fn a_new_owner_asks_billing_about_the_entries_of_a_list_when_it_repeats_the_list() {
+    let (mut office, calls) = office_with_unchanged_lists();
+    office.billing = deny_keys;
+
+    take_over(&mut office);
+
+    assert!(A_SLOW_SECOND.contains(&count_rejected(&office, &calls)));
+    office.wait(100 * LISTS as u64);
+    assert_eq!(count_rejected(&office, &calls), LISTS);
+}
+
+#[test]
+fn a_block_of_an_entry_does_not_wait_for_the_slow_pace() {
+    for is_reported_first in [false, true] {
+        let (mut office, calls) = office_with_unchanged_lists();
+        let report = Input::Invalidated(Invalidated::Accounts((0..LISTS).map(key_of).collect()));
+
+        if is_reported_first {
+            office.input(report);
+            office.billing = deny_keys;
+            take_over(&mut office);
+        } else {
+            take_over(&mut office);
+            office.billing = deny_keys;
+            office.input(report);
+        }
+
+        assert_eq!(count_rejected(&office, &calls), LISTS, "{is_reported_first}");
+    }
+}
+
+#[test]
+fn a_change_and_new_rules_do_not_wait_for_the_slow_pace() {
+    let (mut office, calls) = office_with_unchanged_lists();
+    take_over(&mut office);
+    let waiting = calls.iter().position(|call| !office.notified.contains_key(call)).unwrap();
+
+    set_status(&mut office, waiting, Status::Away);
+    assert!(office.notified.contains_key(&calls[waiting]));
+
+    office.agent.reapply_domain_rules(office.now());
+    office.wait(200);
+    assert_eq!(office.notified.len(), LISTS);
 }
 
 #[test]
@@ -79,7 +142,7 @@ fn a_change_does_not_wait_for_the_repeated_lists() {
     restart_among_silent_phones(&mut office);
     let waiting = calls.iter().position(|call| !office.notified.contains_key(call)).unwrap();
 
-    set_away(&mut office, waiting);
+    set_status(&mut office, waiting, Status::Away);
 
     assert!(office.notified.contains_key(&calls[waiting]));
     assert_eq!(office.notified.len(), MAX_OPEN + 1);
@@ -90,15 +153,27 @@ fn a_list_that_may_have_missed_a_change_does_not_wait() {
     let (mut office, calls) = office_with_lists();
     office.are_phones_silent = true;
 
-    (0..LISTS).for_each(|key| set_away(&mut office, key));
+    (0..LISTS).for_each(|key| set_status(&mut office, key, Status::Away));
     restart_among_silent_phones(&mut office);
 
     assert_eq!(office.notified.len(), calls.len());
 }
 
-/// Returns the Call-IDs of lists with one key each. The log has recorded that their phones have the newest state.
+/// Returns lists whose keys have no state, so a new owner cannot tell whether a state was removed.
 fn office_with_lists() -> (Office, Vec<String>) {
-    let mut office = Office::start(config(true));
+    with_lists(Office::start(config(true)))
+}
+
+fn office_with_unchanged_lists() -> (Office, Vec<String>) {
+    let mut office = Office::start(config(false));
+    (0..LISTS).for_each(|key| set_status(&mut office, key, Status::Occupied));
+    let (mut office, calls) = with_lists(office);
+    office.notified.clear();
+    (office, calls)
+}
+
+/// Returns the Call-IDs of lists with one key each. The log has recorded that their phones have the newest state.
+fn with_lists(mut office: Office) -> (Office, Vec<String>) {
     let mut calls = Vec::new();
     for phone in 0..LISTS {
         let list = format!(
@@ -119,11 +194,31 @@ fn restart_among_silent_phones(office: &mut Office) {
     office.restart(config(true));
 }
 
-fn set_away(office: &mut Office, key: usize) {
+/// Lets the agent take over all lists, and lets a second pass.
+fn take_over(office: &mut Office) {
+    office.agent.give_to_silent_manager();
+    office.wait(1_000);
+}
+
+fn deny_keys(subject: &Subject, answer: &mut Authorisation) {
+    if subject.presentity.starts_with('k') {
+        answer.decision = BillingDecision::Deny;
+    }
+}
+
+fn count_rejected(office: &Office, calls: &[String]) -> usize {
+    calls.iter().filter(|call| office.shown(call).contains("rejected")).count()
+}
+
+fn key_of(key: usize) -> PresentityKey {
+    PresentityKey::restored(&format!("k{key}@lab.test"))
+}
+
+fn set_status(office: &mut Office, key: usize, status: Status) {
     let change = SetSource {
-        presentity: PresentityKey::restored(&format!("k{key}@lab.test")),
+        presentity: key_of(key),
         source: "portal".into(),
-        state: Some(SourceState { status: Some(Status::Away), ..SourceState::default() }),
+        state: Some(SourceState { status: Some(status), ..SourceState::default() }),
         credentials: None,
         write: Write::internal(),
     };

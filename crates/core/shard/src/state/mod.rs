@@ -372,6 +372,11 @@ impl Shard {
         self.due_position_with(subscription, presentity)
     }
 
+    /// Returns the position of the last change of the rules of a presentity's domain.
+    pub fn domain_changed_at(&self, presentity: &str) -> Position {
+        self.indexes.domains.changed_at(presentity)
+    }
+
     /// As [`Self::due_position`], if the presentity was looked up already.
     pub fn due_position_with(
         &self,

@@ -89,8 +89,7 @@ struct List {
     takeover_by: Option<Instant>,
     /// [`Lists::prepare`] has been called since `asks_from`.
     has_begun_to_ask: bool,
-    /// An entry has changed since this node owns the list.
-    has_had_change: bool,
+    news: News,
     /// A new owner asks other groups only when the lease of the former owner has ended. That owner may lag in this group and not in the
     /// other, and send a newer state than the answer has. The watcher would then go back in time.
     asks_from: Instant,
@@ -119,11 +118,21 @@ struct Watch {
     version: u32,
 }
 
+/// What has happened since this node owns a list.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum News {
+    Nothing,
+    /// The watcher may now see something else, such as after new rules, or a new decision of billing.
+    Possible,
+    /// An entry has changed.
+    Change,
+}
+
 /// Whether a list has a NOTIFY to send.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Readiness {
     Unchanged,
-    /// The list is woken when the answers have arrived, or the wait has ended.
+    /// The list is woken when the answers that it waits for have arrived, or the wait has ended.
     Waiting,
     Ready,
 }
@@ -225,9 +234,8 @@ impl Lists {
         self.woken.pop_first()
     }
 
-    /// Returns whether an entry of a list has changed since this node owns the list.
-    pub fn has_had_change(&self, id: SubscriptionId) -> bool {
-        self.lists.get(&id).is_some_and(|list| list.has_had_change)
+    pub(super) fn news(&self, id: SubscriptionId) -> News {
+        self.lists.get(&id).map_or(News::Nothing, |list| list.news)
     }
 
     /// Handles a change of a presentity of this group, or of its rules.
@@ -242,7 +250,7 @@ impl Lists {
     pub fn mark_entry(&mut self, id: SubscriptionId, key: &PresentityKey) {
         let places = self.index.places(key, id);
         if let Some(list) = self.lists.get_mut(&id) {
-            list.has_had_change = true;
+            list.news = News::Change;
             places.for_each(|place| list.mark(place));
         }
         self.woken.insert(id);
@@ -287,6 +295,12 @@ impl Lists {
         is_due: bool,
     ) -> Readiness {
         let Some(list) = self.lists.get_mut(&id) else { return Readiness::Unchanged };
+        if std::mem::take(&mut list.rights.is_unconfirmed) {
+            // Wake the list again, so that cached answers apply before its NOTIFY. The NOTIFY does not wait for billing.
+            self.authorise_all(cx, id);
+            self.woken.insert(id);
+            return Readiness::Waiting;
+        }
         // The waits count from the questions to other groups and peers, which are asked only below. A postponed list would otherwise
         // outlast its waits, and its full state would clear their lamps.
         if !list.has_begun_to_ask {
@@ -390,6 +404,12 @@ impl Lists {
         let by_uri = |watch: Watch| (watch.entry.uri(), watch);
         let mut before: BTreeMap<_, _> = std::mem::take(&mut list.watches).into_iter().map(by_uri).collect();
         list.watches.reserve_exact(entries.len());
+        let recorded = list.subscription.dialog.watches().len();
+        list.rights.is_unconfirmed |= is_new && recorded > 0;
+        // The former owner may have missed the removal of an entry. An added entry brings news with its decision.
+        if !is_new || recorded != entries.len() {
+            list.news = list.news.max(News::Possible);
+        }
         for entry in entries {
             let (decision, version) = match before.remove(&entry.uri()) {
                 Some(watch) => (watch.decision, watch.version),
@@ -414,13 +434,13 @@ impl Lists {
         self.of_catalogue.extend(list.catalogue_keys(id));
         self.timers.insert((list.begin_full(cx.now.monotonic), id));
         self.woken.insert(id);
-        self.restart_rights(cx, id, is_new);
+        self.restart_rights(cx, id);
     }
 
     fn mark_presentity(&mut self, key: &PresentityKey) {
         for (id, place) in self.index.watches_of(key) {
             let Some(list) = self.lists.get_mut(&id).filter(|_| place != SOURCE) else { continue };
-            list.has_had_change = true;
+            list.news = News::Change;
             // An answer that arrives after the report of a change includes that change.
             if !list.awaited.contains(&place) {
                 list.mark(place);
@@ -446,7 +466,7 @@ impl List {
             full_by: None,
             takeover_by: None,
             has_begun_to_ask: false,
-            has_had_change: false,
+            news: News::Nothing,
             asks_from: Instant(0),
             needs_full: true,
             has_version_gap: false,
@@ -484,6 +504,7 @@ impl List {
     }
 
     fn mark(&mut self, place: Place) {
+        self.news = self.news.max(News::Possible);
         self.fresh.remove(&place);
         self.stale.insert(place);
     }

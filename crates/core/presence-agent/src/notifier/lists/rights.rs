@@ -2,7 +2,8 @@
 //!
 //! Each entry is authorised like a subscription of its own (RFC 4662 section 7.1). Few questions are open at a time, and a
 //! question that billing does not answer is repeated. The owner records the decisions in the log. So every manager
-//! knows who watches a presentity through a list, and the next owner continues without billing.
+//! knows who watches a presentity through a list, and the next owner continues without billing. Without a report, that owner repeats the questions
+//! before its first NOTIFY, so they have the pace of the takeover's NOTIFYs.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -42,6 +43,8 @@ pub(super) struct Progress {
     retry_at: Option<Instant>,
     /// Pauses since the last answer.
     pauses: u32,
+    /// Some decisions are from the log, and this owner has not asked about them.
+    pub is_unconfirmed: bool,
     /// The log may lack decisions.
     is_unrecorded: bool,
     is_recording: bool,
@@ -170,10 +173,10 @@ impl Lists {
         }
     }
 
-    /// Begins the questions after the watches got new places. `all`: also about the watches with a decision.
-    pub(super) fn restart_rights(&mut self, cx: &mut Context<'_>, id: SubscriptionId, all: bool) {
+    /// Begins the questions after the watches got new places.
+    pub(super) fn restart_rights(&mut self, cx: &mut Context<'_>, id: SubscriptionId) {
         let Some(list) = self.lists.get_mut(&id) else { return };
-        list.queue(all || !list.rights.unasked.is_empty() || list.rights.open > 0);
+        list.queue(!list.rights.unasked.is_empty() || list.rights.open > 0);
         (list.rights.open, list.rights.is_unrecorded) = (0, true);
         self.continue_rights(cx, id);
     }
@@ -278,6 +281,7 @@ impl List {
             self.places().partition(|place| self.watches[usize::from(*place)].decision.is_none());
         undecided.extend(decided.into_iter().filter(|_| all));
         self.rights.unasked = undecided;
+        self.rights.is_unconfirmed &= !all;
     }
 }
 
