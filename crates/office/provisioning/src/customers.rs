@@ -11,7 +11,7 @@ use placement::PresentityKey;
 use proto::v1::catalogue_change::Kind;
 use proto::v1::{Addresses, ConnectorRights, ListedAccount, SetTenantRequest, Tenant};
 
-/// The domains that are named as skipped. The others are counted.
+/// The problems that are named, and the domains that each of them names. The others are counted.
 const MAX_NAMED: usize = 8;
 /// The bytes of the names and domains of the new tenants in one command, which has at most 60 KiB with its audit entries.
 const COMMAND_BYTES: usize = 4 * 1_024;
@@ -22,9 +22,17 @@ pub struct CustomerPlan {
     /// The name of each tenant, with its new domains.
     wanted: VecDeque<(String, Vec<String>)>,
     max_tenants: usize,
-    problems: Vec<String>,
+    problems: Vec<Problem>,
     more_problems: usize,
     has_served_problem: bool,
+}
+
+#[derive(Debug)]
+struct Problem {
+    reason: String,
+    /// The first domains that are not served for this reason, and the number of the others.
+    skipped: Vec<String>,
+    more_skipped: usize,
 }
 
 /// The domains in which billing has addresses, and that are not served: by the last complete list, and all partial lists since.
@@ -65,7 +73,7 @@ impl CustomerPlan {
                     && contradicts(name, owner, &domain)
                 {
                     plan.has_served_problem = true;
-                    plan.note(format!("{domain} stays with the tenant {owner}, although its accounts name {name:?}; correct the accounts, or move the domain"));
+                    plan.problem(&format!("{domain} stays with the tenant {owner}, although its accounts name {name:?}; correct the accounts, or move the domain"));
                 }
                 continue;
             }
@@ -154,7 +162,11 @@ impl CustomerPlan {
     /// Records why these domains are not served.
     pub fn skip(&mut self, domains: &[String], reason: &str) {
         for domain in domains {
-            self.note(format!("the accounts of {domain} are not served: {reason}"));
+            match self.problem(reason) {
+                Some(problem) if problem.skipped.len() < MAX_NAMED => problem.skipped.push(domain.clone()),
+                Some(problem) => problem.more_skipped += 1,
+                None => {}
+            }
         }
     }
 
@@ -163,11 +175,10 @@ impl CustomerPlan {
         self.has_served_problem
     }
 
-    pub fn into_problems(mut self) -> Vec<String> {
-        if self.more_problems > 0 {
-            self.problems.push(format!("{} more domains are skipped", self.more_problems));
-        }
-        self.problems
+    pub fn into_problems(self) -> Vec<String> {
+        let more =
+            (self.more_problems > 0).then(|| format!("{} more domains are skipped", self.more_problems));
+        self.problems.into_iter().map(Problem::into_text).chain(more).collect()
     }
 
     fn read_domains<'a>(&mut self, accounts: &'a [ListedAccount]) -> BTreeMap<String, NamedTenant<'a>> {
@@ -194,7 +205,7 @@ impl CustomerPlan {
         }
         if let Some(first) = invalid.first() {
             self.has_served_problem = true;
-            self.note(format!(
+            self.problem(&format!(
                 "{} of the accounts have no SIP address as their main address, such as {first:?}",
                 invalid.len()
             ));
@@ -202,11 +213,31 @@ impl CustomerPlan {
         domains
     }
 
-    fn note(&mut self, problem: String) {
-        if self.problems.len() < MAX_NAMED {
-            self.problems.push(problem);
-        } else {
-            self.more_problems += 1;
+    /// Returns the problem with this reason, which it adds if necessary. Beyond [`MAX_NAMED`] it only counts the problem.
+    fn problem(&mut self, reason: &str) -> Option<&mut Problem> {
+        let place = self.problems.iter().position(|problem| problem.reason == reason);
+        match place {
+            Some(place) => Some(&mut self.problems[place]),
+            None if self.problems.len() < MAX_NAMED => {
+                let problem = Problem { reason: reason.to_owned(), skipped: Vec::new(), more_skipped: 0 };
+                Some(self.problems.push_mut(problem))
+            }
+            None => {
+                self.more_problems += 1;
+                None
+            }
+        }
+    }
+}
+
+impl Problem {
+    fn into_text(self) -> String {
+        let Problem { reason, skipped, more_skipped } = self;
+        let domains = skipped.join(", ");
+        match more_skipped {
+            _ if skipped.is_empty() => reason,
+            0 => format!("the accounts of {domains} are not served: {reason}"),
+            _ => format!("the accounts of {domains} and {more_skipped} more are not served: {reason}"),
         }
     }
 }
@@ -357,7 +388,7 @@ mod tests {
         let (tenancy, problems) = listed(&removed, &[account("a.test", "globex"), account("b.test", "acme")]);
 
         assert!(tenancy.catalogue.tenants().is_empty());
-        assert!(problems.len() == 2 && problems.iter().all(|problem| problem.contains("was removed")));
+        assert_eq!(problems, [format!("the accounts of b.test, a.test are not served: {REMOVED}")]);
     }
 
     #[test]
@@ -373,7 +404,7 @@ mod tests {
             [account("lab.test", "acme"), account("other.test", "globex"), account("n.test", "lab")];
         let (tenancy, problems) = listed(&tenancy, &accounts);
 
-        assert_eq!((tenancy.served().iter().count(), problems.len()), (0, 3));
+        assert_eq!((tenancy.served().iter().count(), problems.concat().matches(".test").count()), (0, 3));
         assert_eq!(noted.note_configured(), []);
     }
 
@@ -388,7 +419,7 @@ mod tests {
             [account("lab.test", "acme"), account("other.test", "globex"), account("n.test", "lab")];
         let (tenancy, problems) = listed(&tenancy, &accounts);
 
-        assert_eq!((tenancy.served().iter().count(), problems.len()), (0, 3));
+        assert_eq!((tenancy.served().iter().count(), problems.concat().matches(".test").count()), (0, 3));
     }
 
     #[test]
@@ -426,7 +457,9 @@ mod tests {
         let (tenancy, problems) = listed(&tenancy, &accounts);
 
         assert_eq!(tenancy.catalogue.tenants().len(), MAX_TENANTS);
-        assert_eq!(problems[MAX_NAMED..], ["92 more domains are skipped"]);
+        let [problem] = &problems[..] else { panic!("not one problem: {problems:?}") };
+        assert!(problem.ends_with(&format!(" and 92 more are not served: {FULL}")), "{problem}");
+        assert_eq!(problem.matches(".test").count(), MAX_NAMED);
     }
 
     const MAX_TENANTS: usize = 400;
