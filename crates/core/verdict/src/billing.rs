@@ -38,7 +38,10 @@ pub(crate) fn judge(observations: &Observations, verdict: &mut ClusterVerdict) {
     };
     // A request that waits for billing looks to a dispatcher like a failure of the managers, whose logs would show nothing.
     for failing in verdict.findings.iter_mut().filter(|other| other.kind == FindingKind::RequestsFailing) {
-        failing.remedy = format!("Billing is the likely cause; see the finding {}.", finding.kind.name());
+        failing.remedy = format!(
+            "Billing or an auth-adapter is the likely cause; see the finding about billing ({}).",
+            finding.kind.name()
+        );
     }
     verdict.findings.push(finding);
 }
@@ -180,6 +183,18 @@ mod tests {
         });
 
         assert_eq!(is_blamed, [false, true, true]);
+    }
+
+    #[test]
+    fn the_remedy_for_absent_adapters_is_to_start_them() {
+        let health = Health { last_failure: 1, reaches_adapter: Some(false), ..Health::default() };
+        let work = vec![Work { kind: "billing".into(), health: Some(health), ..Work::default() }];
+        let answer = (String::new(), Ok(NodeStatus { work, ..NodeStatus::default() }));
+        let failing_work = Observations::of(&[answer]).failing_work;
+
+        let verdict = crate::judge(&Observations { failing_work, ..cluster("abc", 0) });
+
+        assert!(verdict.findings[0].remedy.starts_with("Start the auth-adapters"));
     }
 
     #[test]

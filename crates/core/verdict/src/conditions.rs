@@ -177,11 +177,13 @@ fn failing(FailingWork { area, title, reason, observers }: &FailingWork) -> Find
     if !observers.is_empty() {
         text += &format!(" Seen by manager {}.", words::list(observers.iter().map(String::as_str)));
     }
-    kind.at(
-        ServicePart::Work(title.clone()),
-        text,
-        "The reason is in the table WORK, which `vedette ctl status` prints with the operator's token.",
-    )
+    let remedy = match area {
+        WorkArea::Adapters => {
+            "Start the auth-adapters or read their logs, and check their addresses in `manager.auth`."
+        }
+        _ => "The reason is in the table WORK, which `vedette ctl status` prints with the operator's token.",
+    };
+    kind.at(ServicePart::Work(title.clone()), text, remedy)
 }
 
 fn billing_failing(cause: &str) -> (FindingKind, String) {

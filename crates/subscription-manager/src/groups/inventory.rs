@@ -36,7 +36,7 @@ impl BackupInventory {
         if shard.catalogue().version() > self.catalogue.version() {
             self.catalogue = shard.catalogue().clone();
         }
-        self.subscriptions += shard.subscriptions().count();
+        self.subscriptions += shard.subscription_count();
         for (key, presentity) in shard.presentities() {
             self.publications += presentity.publications.len();
             self.sources += presentity.sources.len();

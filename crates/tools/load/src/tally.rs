@@ -156,12 +156,13 @@ impl Refusal {
             (480, _) if self.reason.contains("Account") => {
                 "the server limits each account: use more users, or set limits.account_requests_per_second to 0"
             }
+            (480, _) if self.reason.contains("Suspended") => "the tenant is suspended: resume it",
             (480, _) => {
                 "the server limits each source address, and all load comes from one: set \
                  limits.requests_per_second, limits.refusals_per_second and limits.subscriptions_per_source to 0"
             }
             (503, _) => {
-                "the server is overloaded or has no leader: lower the load, or see `vedette ctl status`"
+                "the server is overloaded, or lacks a leader or billing: lower the load, or see `vedette ctl status`"
             }
             _ => "see the server's log",
         }

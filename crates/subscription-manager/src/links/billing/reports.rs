@@ -92,7 +92,7 @@ impl AuthLink {
                     // Logged once per interruption, not at each attempt.
                     if pause == REOPEN.first && self.streams.lock().open == 0 {
                         warn!(
-                            ?ended,
+                            reason = ended.as_ref().map_or("the stream has ended", |status| status.message()),
                             "No auth-adapter reports changed accounts; cached answers stay valid for their cache time"
                         );
                     }
