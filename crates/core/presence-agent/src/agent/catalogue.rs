@@ -215,7 +215,7 @@ impl Agent {
         let has_new_marks = catalogue.documents().unmoved_slots() != before.documents().unmoved_slots();
         let has_new_rules = catalogue.rights().rules_version != before.rights().rules_version;
         if has_new_rules || has_new_marks && cx.shard.has_frozen() {
-            self.notifier.handle_domain_rules(cx);
+            self.notifier.handle_domain_rules(cx, domain_with_new_rules(before, catalogue).as_deref());
             for (domain, rules) in catalogue.documents().of_kind(DocumentKind::Rules) {
                 let former = cx.shard.current_document(before, domain, DocumentKind::Rules);
                 if former != Some(rules) {
@@ -229,6 +229,21 @@ impl Agent {
 /// Returns the clocks without the lease while the catalogue is too old, so that no feature sends anything by outdated rights.
 pub(super) fn leased(shard: &Shard, env: &Environment, now: Now) -> Now {
     if shard.is_ahead_of(&env.tenancy.catalogue) { Now { lease: Instant(0), ..now } } else { now }
+}
+
+/// Returns the domain whose rules are the only change between two catalogues. Any other change of the rights may concern all domains.
+fn domain_with_new_rules(before: &Catalogue, after: &Catalogue) -> Option<String> {
+    if after.version() != before.version() + 1 {
+        return None;
+    }
+    let mut documents = after.documents().iter().chain(before.documents().iter());
+    let (key, ..) = documents.find(|(key, kind, _)| {
+        let changed_at =
+            |catalogue: &Catalogue| catalogue.documents().get(key, *kind).map(|stored| stored.changed_at);
+        changed_at(before) != changed_at(after)
+    })?;
+    let has_same_marks = after.documents().moved_slots() == before.documents().moved_slots();
+    (key.is_domain() && has_same_marks).then(|| key.domain().to_owned())
 }
 
 #[cfg(test)]

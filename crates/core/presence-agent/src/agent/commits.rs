@@ -181,7 +181,7 @@ impl Agent {
                 let is_stored = outcome == Some(Outcome::Done);
                 name_migration::finish_import(cx, number, is_stored);
             }
-            Waiting::SetSubscriptionState(id) => self.notifier.repeat_deactivation(cx, id),
+            Waiting::SetSubscriptionState(id) => self.notifier.repeat_end(cx, id),
             Waiting::SetWatches(id) => self.notifier.lists.handle_recorded(id),
             Waiting::ListRead => self.notifier.lists.handle_read(cx, is_committed),
             Waiting::Grants => self.grants.handle_result(is_committed),

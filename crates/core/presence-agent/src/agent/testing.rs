@@ -56,11 +56,6 @@ impl Agent {
             self.outbox.propose(Waiting::Nothing, command);
         }
     }
-
-    /// Does what new rules of a domain cause.
-    pub fn reapply_domain_rules(&mut self, now: Now) {
-        self.notifier.handle_domain_rules(&mut context!(self, now));
-    }
 }
 
 impl Manager {

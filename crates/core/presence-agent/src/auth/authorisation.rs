@@ -30,7 +30,7 @@ pub struct AuthorisationRequest {
 /// Whether an [`AuthorisationRequest`] may wait for its turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AuthorisationPriority {
-    /// A client waits for its response, or for the first state of a key in its list.
+    /// A client waits for its response, or for the first state of a key in its list. Or a watcher may have lost its right.
     Request,
     /// The agent checks its state. It limits the number of these questions, and sets no time for their answers.
     Background,

@@ -322,7 +322,8 @@ impl AuthorisationPurpose {
     pub fn priority(&self) -> AuthorisationPriority {
         use AuthorisationPurpose::{Address, Forwards, ListEntry, PbxName, Recheck};
         match self {
-            Address(_) | Forwards | PbxName(_) | Recheck { .. } => AuthorisationPriority::Background,
+            Address(_) | Forwards | PbxName(_) => AuthorisationPriority::Background,
+            Recheck { turn, .. } if turn.lane == RecheckLane::Walk => AuthorisationPriority::Background,
             ListEntry(entry) if entry.is_decided => AuthorisationPriority::Background,
             _ => AuthorisationPriority::Request,
         }

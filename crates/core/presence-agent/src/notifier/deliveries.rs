@@ -774,8 +774,8 @@ impl Deliveries {
         self.moved
     }
 
-    /// Causes a Delivered command after a move. An older record would make the next owner repeat the NOTIFYs of the moved subscriptions.
-    pub fn note_gained(&mut self) {
+    /// Causes a Delivered command, although no NOTIFY was due.
+    pub fn request_report(&mut self) {
         self.moved = true;
     }
 

@@ -54,6 +54,7 @@ use presence::time::Timestamp;
 use proto::v1;
 use proto::v1::command::Kind;
 pub(crate) use recheck_queue::{OpenRechecks, RecheckQueue};
+use rules::RulesWalk;
 use sip::control::BUSY_CONNECTION;
 use sip::transaction::{ClientOutput, ClientTransactions, Completed};
 use sip::{Instant, Message};
@@ -82,8 +83,7 @@ pub(crate) struct Notifier {
     scan: Option<Option<SubscriptionId>>,
     /// The subscriptions that the scan takes out of turn, because their watchers may wait for a NOTIFY.
     scanned_first: BTreeSet<SubscriptionId>,
-    /// How far the changed rules of a domain have been applied.
-    rules_walk: Option<Bounds<SubscriptionId>>,
+    rules_walk: RulesWalk,
     pub rechecks: RecheckQueue,
     /// The rechecks that may still begin during this input.
     recheck_steps: usize,
@@ -142,7 +142,7 @@ impl Notifier {
             old_flows: OldFlows::default(),
             scan: None,
             scanned_first: BTreeSet::new(),
-            rules_walk: None,
+            rules_walk: RulesWalk::default(),
             rechecks: RecheckQueue::default(),
             recheck_steps: 0,
             lists: Lists::new(env),
@@ -219,7 +219,7 @@ impl Notifier {
     pub fn take_delivered(&mut self, shard: &Shard, node: NodeId) -> Option<v1::Delivered> {
         // Record nothing during a scan or a walk for new rules. Subscriptions that these have not reached are not marked as
         // dirty yet, so the command would claim their NOTIFYs as delivered, and a new owner would omit them.
-        if self.scan.is_some() || self.rules_walk.is_some() || !self.deliveries.has_moved() {
+        if self.scan.is_some() || self.rules_walk.is_running() || !self.deliveries.has_moved() {
             return None;
         }
         let dirty = self.deliveries.dirty();
@@ -314,7 +314,7 @@ impl Notifier {
 
     /// Returns whether [`Self::tick`] must be called ten times per second.
     pub fn needs_ticks(&self) -> bool {
-        self.rules_walk.is_some()
+        self.rules_walk.is_running()
             || self.lists.needs_ticks()
             || self.deliveries.count_slow() > 0
             || self.peers.has_watches()
@@ -354,7 +354,7 @@ impl Notifier {
                 ref key,
                 DocumentKind::List | DocumentKind::OwnLists | DocumentKind::AddressOf,
             ) => self.lists.handle_stored(cx, key),
-            Effect::CatalogueRecorded { has_new_rules: true } => self.handle_domain_rules(cx),
+            Effect::CatalogueRecorded { has_new_rules: true } => self.handle_domain_rules(cx, None),
             Effect::AddressesChanged(ref user) => self.handle_addresses(cx, user),
             Effect::NotifyDue(id) => {
                 self.own(cx, id, Position::default());
@@ -368,7 +368,8 @@ impl Notifier {
             Effect::MayBeLeftover(id) => self.check_leftover(cx, id),
             Effect::SubscriptionMoved { id, from, to, .. } if to == cx.config.node => {
                 log_subscription!(cx.shard.subscription(id), %from, "Took over the subscription");
-                self.deliveries.note_gained();
+                // An older report would make the next owner repeat the NOTIFYs of the moved subscriptions.
+                self.deliveries.request_report();
                 self.handle_gained(cx, id, from)
             }
             Effect::SubscriptionMoved { id, from, .. } if from == cx.config.node => self.hand_over(cx, id),

@@ -1,5 +1,8 @@
 //! Reauthorisation of existing subscriptions after billing reported changed accounts (RFC 3856 section 6.6.2, RFC
 //! 6665 section 4.2.2). Each owner requests it for its own subscriptions; a changed decision goes into the log.
+//!
+//! Billing reports a change once, and an owner that is down at that moment misses the report. So every manager asks about a named account,
+//! and ends its subscriptions at any owner if billing denies them.
 
 use std::collections::BTreeSet;
 
@@ -144,10 +147,12 @@ impl Notifier {
         }
     }
 
-    /// Repeats a deactivation that was committed without effect, because the subscription had begun another epoch.
-    pub fn repeat_deactivation(&mut self, cx: &Context<'_>, id: SubscriptionId) {
-        if cx.shard.live_subscription(id).is_some() && self.rechecks.to_deactivate.contains(&id) {
-            self.recheck_later(cx, id);
+    /// Repeats the end of a subscription whose command has failed or had no effect, because the subscription had begun another epoch.
+    /// A manager proposes nothing but an end for the subscriptions of other owners.
+    pub fn repeat_end(&mut self, cx: &Context<'_>, id: SubscriptionId) {
+        let Some(subscription) = cx.shard.live_subscription(id) else { return };
+        if subscription.owner != cx.config.node || self.rechecks.to_deactivate.contains(&id) {
+            self.rechecks.add(id, subscription.dialog.watcher());
         }
     }
 
@@ -167,8 +172,8 @@ impl Notifier {
     fn add_account(&mut self, cx: &Context<'_>, lane: RecheckLane, account: u64) {
         let of_account =
             cx.shard.subscriptions_by_account(account).take_while(|(found, _)| *found == account);
-        let owned = of_account.map(|(_, id)| id).filter(|id| is_owned(cx, *id));
-        self.rechecks.add_account(lane, account, owned);
+        let ids = of_account.map(|(_, id)| id).filter(|id| may_decide(cx, lane, *id));
+        self.rechecks.add_account(lane, account, ids);
     }
 
     /// A phone subscribes again after "deactivated", and never after "rejected" (RFC 6665 section 4.1.3).
@@ -186,7 +191,7 @@ impl Notifier {
         let dialog = &subscription.dialog;
         let epoch = subscription.epoch;
         // The subscription may have been marked while it waited. Billing's denial could then overtake the deactivation.
-        if subscription.owner != cx.config.node || self.rechecks.to_deactivate.contains(&id) {
+        if !may_decide(cx, turn.lane, id) || self.rechecks.to_deactivate.contains(&id) {
             return;
         }
         if !cx.gate.may_reach(dialog.watcher(), subscription.presentity().domain()) {
@@ -221,9 +226,12 @@ impl Notifier {
             return;
         }
         let Some(subscription) = cx.shard.live_subscription(id) else { return };
+        if subscription.owner != cx.config.node && billing != WatcherStatus::Rejected {
+            return;
+        }
         if subscription.epoch != epoch {
             // The subscription moved meanwhile; authorise it again in its new epoch.
-            return self.recheck_later(cx, id);
+            return self.rechecks.add(id, subscription.dialog.watcher());
         }
         if billing != WatcherStatus::Rejected && !subscription.dialog.is_list() {
             let main = addresses::resolve(cx, &subscription.dialog.address(), authorisation);
@@ -298,6 +306,11 @@ fn max_open(cx: &Context<'_>, lane: RecheckLane) -> usize {
         RecheckLane::Named => RecheckQueue::MAX_OPEN,
         RecheckLane::Walk => cx.background_limit(RecheckQueue::MAX_OPEN),
     }
+}
+
+/// Returns whether this manager asks about a subscription. With an outdated catalogue it might deny a watcher of another owner by mistake.
+fn may_decide(cx: &Context<'_>, lane: RecheckLane, id: SubscriptionId) -> bool {
+    is_owned(cx, id) || lane == RecheckLane::Named && !cx.shard.is_ahead_of(&cx.env.tenancy.catalogue)
 }
 
 fn is_owned(cx: &Context<'_>, id: SubscriptionId) -> bool {

@@ -1,5 +1,6 @@
 //! Applies changed rules to the subscriptions that this node owns.
 
+use std::collections::BTreeSet;
 use std::ops::Bound;
 
 use placement::PresentityKey;
@@ -12,11 +13,26 @@ use crate::shard::{SubscriptionId, WatcherStatus};
 /// Subscriptions to which the changed rules of a domain are applied in one step; there are ten steps a second.
 const WALK_PER_STEP: usize = 2_000;
 
+/// The subscriptions to which changed rules of a domain are still to be applied.
+#[derive(Debug, Default)]
+pub(super) struct RulesWalk {
+    /// Those of the changed domains.
+    ids: BTreeSet<SubscriptionId>,
+    /// Where the walk over all subscriptions continues, if the domain is not known.
+    all_from: Option<Bound<SubscriptionId>>,
+}
+
+impl RulesWalk {
+    pub fn is_running(&self) -> bool {
+        self.all_from.is_some() || !self.ids.is_empty()
+    }
+}
+
 impl Notifier {
     /// Applies the changed rules of a presentity or a domain to the watchers.
     pub fn handle_rules(&mut self, cx: &mut Context<'_>, key: &PresentityKey) {
         if key.is_domain() {
-            return self.handle_domain_rules(cx);
+            return self.handle_domain_rules(cx, Some(key.domain()));
         }
         for &id in cx.shard.presentity(key).into_iter().flat_map(|presentity| &presentity.watchers) {
             if self.deliveries.has(id) {
@@ -27,9 +43,17 @@ impl Notifier {
         self.request_rechecks();
     }
 
-    /// Applies the changed rules of any domain to all watchers.
-    pub fn handle_domain_rules(&mut self, cx: &mut Context<'_>) {
-        self.rules_walk = Some(Bound::Unbounded);
+    /// Applies the changed rules of a domain to its watchers; without `domain` to all watchers.
+    pub fn handle_domain_rules(&mut self, cx: &mut Context<'_>, domain: Option<&str>) {
+        if let Some(domain) = domain {
+            let lists = self.lists.with_users_in(&BTreeSet::from([domain.to_owned()]));
+            let ids = cx.shard.subscriptions_in_domain(domain).map(|(id, _)| id).chain(lists);
+            self.rules_walk.ids.extend(ids.filter(|id| self.deliveries.has(*id)));
+            // The rules have one position for all domains. Until a report has passed it, a new owner would notify every watcher.
+            self.deliveries.request_report();
+        } else {
+            self.rules_walk.all_from = Some(Bound::Unbounded);
+        }
         cx.outbox.publish(|| FeedUpdate::AllChanged);
         cx.outbox.tick_now();
     }
@@ -51,10 +75,20 @@ impl Notifier {
         for key in cx.gate.take_due_rules() {
             self.handle_rules(cx, &key);
         }
-        let Some(from) = self.rules_walk.take_if(|_| !lacks_rules(cx)) else { return };
-        let next: Vec<_> = self.deliveries.ids_from(from).take(WALK_PER_STEP).collect();
-        self.rules_walk = next.last().map(|last| Bound::Excluded(*last));
+        if lacks_rules(cx) {
+            return;
+        }
+        let walk = &mut self.rules_walk;
+        let next: Vec<_> = match walk.all_from {
+            Some(from) => self.deliveries.ids_from(from).take(WALK_PER_STEP).collect(),
+            None => std::iter::from_fn(|| walk.ids.pop_first()).take(WALK_PER_STEP).collect(),
+        };
+        walk.all_from = walk.all_from.and(next.last()).map(|last| Bound::Excluded(*last));
         for id in next {
+            // The subscription may have moved since the change.
+            if !self.deliveries.has(id) {
+                continue;
+            }
             self.apply_rules(cx, id, true);
             self.lists.mark_all(id);
         }

@@ -2,16 +2,19 @@
 
 use std::ops::RangeInclusive;
 
+use document_kinds::DocumentKind;
 use placement::{NodeId, PresentityKey};
+use presence::position::Position;
 use presence::status::Status;
 use proto::v1;
 use proto::v1::command::Kind;
 
 use super::takeover_queue::{MAX_OPEN, SLOW_PER_TICK};
 use crate::agent::testing::{Manager, config};
-use crate::api::{ApiRequest, ApiTicket, SetSource, SourceState, Write};
-use crate::auth::{Authorisation, BillingDecision, Invalidated, Subject};
+use crate::api::{ApiRequest, ApiTicket, SetDocument, SetSource, SourceState, Write};
+use crate::auth::{Authorisation, AuthorisationPriority, BillingDecision, Invalidated, Subject};
 use crate::config::AgentConfig;
+use crate::context::AgentOutput;
 use crate::driver::Input;
 use crate::subscriber::testing::Office;
 
@@ -87,7 +90,7 @@ fn a_block_of_an_entry_does_not_wait_for_the_slow_pace() {
 }
 
 #[test]
-fn a_change_and_new_rules_do_not_wait_for_the_slow_pace() {
+fn a_change_and_new_rules_of_its_own_domain_end_the_slow_pace_of_a_list() {
     let (mut office, calls) = office_with_unchanged_lists();
     take_over(&mut office);
     let waiting = calls.iter().position(|call| !office.notified.contains_key(call)).unwrap();
@@ -95,9 +98,38 @@ fn a_change_and_new_rules_do_not_wait_for_the_slow_pace() {
     set_status(&mut office, waiting, Status::Away);
     assert!(office.notified.contains_key(&calls[waiting]));
 
-    office.agent.reapply_domain_rules(office.now());
-    office.wait(200);
+    set_rules(&mut office, "other.test");
+    assert!(office.notified.len() < LISTS / 2);
+    set_rules(&mut office, "lab.test");
     assert_eq!(office.notified.len(), LISTS);
+}
+
+#[test]
+fn a_manager_ends_the_subscription_of_a_blocked_account_although_its_owner_has_missed_the_report() {
+    for decision in [BillingDecision::Deny, BillingDecision::Allow] {
+        let mut office = Office::start(config(false));
+        office.watch("alice@lab.test", "bob@lab.test", "presence");
+        office.term = None;
+        office.agent.give_to_silent_manager();
+        office.wait(200);
+        assert_eq!((office.agent.counts().owned, office.agent.counts().subscriptions), (0, 1));
+        office.is_billing_slow = true;
+
+        office.input(Input::Invalidated(Invalidated::Accounts(
+            [PresentityKey::restored("alice@lab.test")].into(),
+        )));
+
+        let is_recheck = |output: &AgentOutput| {
+            matches!(output, AgentOutput::Authorise { priority: AuthorisationPriority::Request, .. })
+        };
+        let Some(AgentOutput::Authorise { ticket, .. }) =
+            std::mem::take(&mut office.questions).into_iter().find(is_recheck)
+        else {
+            panic!("no question passes those of the background");
+        };
+        office.input(Input::Authorisation(ticket, Authorisation { decision, ..Authorisation::allowed() }));
+        assert_eq!(office.agent.counts().subscriptions, usize::from(decision == BillingDecision::Allow));
+    }
 }
 
 #[test]
@@ -198,6 +230,17 @@ fn restart_among_silent_phones(office: &mut Office) {
 fn take_over(office: &mut Office) {
     office.agent.give_to_silent_manager();
     office.wait(1_000);
+}
+
+fn set_rules(office: &mut Office, domain: &str) {
+    let rules = SetDocument {
+        key: PresentityKey::of_domain(domain),
+        kind: DocumentKind::Rules,
+        document: "<ruleset xmlns='urn:ietf:params:xml:ns:common-policy'/>".into(),
+        replaces: Position(0),
+        write: Write::internal(),
+    };
+    office.input(Input::Api(ApiTicket(1), ApiRequest::SetInCatalogue(rules)));
 }
 
 fn deny_keys(subject: &Subject, answer: &mut Authorisation) {

@@ -336,10 +336,6 @@ impl Office {
         self.agent.handle_entry(entry, clocks(self.time));
     }
 
-    pub fn now(&self) -> Now {
-        clocks(self.time)
-    }
-
     pub fn wait(&mut self, millis: u64) {
         let end = self.time + millis;
         while self.time < end {
