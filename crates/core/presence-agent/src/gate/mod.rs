@@ -160,6 +160,16 @@ impl Gate<'_> {
         self.permit(watcher, &[], presentity).is_some_and(|permit| !permit.is_default)
     }
 
+    /// Returns whether the time alone can change what the watchers of a presentity see.
+    pub fn has_timed_rules(&mut self, presentity: &str, state: Option<&Presentity>) -> bool {
+        let catalogue = &self.env.tenancy.catalogue;
+        if !self.shard.may_have_rules(state) && !catalogue.documents().has_rules() {
+            return false;
+        }
+        let user = (&PresentityKey::restored(presentity), state);
+        self.caches.rules.depend_on_time(self.shard, catalogue, user, self.shard.calendar_time(self.now))
+    }
+
     /// Returns whether a rule refuses the watcher. `addresses` as in billing's answer.
     pub fn is_blocked_by_rules(
         &mut self,

@@ -166,6 +166,23 @@ impl Rules {
         })
     }
 
+    /// Returns whether the rules of a presentity or of its domain have a period of validity.
+    pub fn depend_on_time(
+        &mut self,
+        shard: &Shard,
+        catalogue: &Catalogue,
+        (key, state): (&PresentityKey, Option<&Presentity>),
+        now: Timestamp,
+    ) -> bool {
+        let own = state.and_then(|state| self.parsed(key, Log::Group, |kind| state.documents.get(kind), now));
+        let of_domain = self.of_domain(shard, catalogue, &PresentityKey::of_domain(key.domain()), now);
+        [own, of_domain]
+            .into_iter()
+            .flatten()
+            .flatten()
+            .any(|rules| rules.next_change(Timestamp(0)).is_some())
+    }
+
     /// Evaluates the rules of `key` for a watcher of `presentity`.
     fn decide(
         &mut self,

@@ -30,7 +30,7 @@ pub(super) struct TakeoverQueue {
 pub(crate) enum Repeat {
     /// The watcher may lack a change, such as one in another group or at a peer.
     Soon,
-    /// Each entry has a position in this group, from before the former owner's last report.
+    /// Each entry has a position in this group, from before the former owner's last report, and no rule with a period.
     Slowly,
 }
 
@@ -41,7 +41,7 @@ pub(crate) const MAX_OPEN: usize = 128;
 
 impl Repeat {
     /// Returns `None` if this is no list, or if an entry has changed since the last recorded deliveries of `owner`.
-    pub fn of(cx: &Context<'_>, dialog: &Dialog, owner: NodeId) -> Option<Repeat> {
+    pub fn of(cx: &mut Context<'_>, dialog: &Dialog, owner: NodeId) -> Option<Repeat> {
         let delivered = cx.shard.node(owner).filter(|_| dialog.is_list())?.delivered_upto;
         let mut is_unchanged = !dialog.watches().is_empty();
         for watch in dialog.watches() {
@@ -54,7 +54,8 @@ impl Repeat {
             // Without a position nothing is known: the entry is in another group or at a peer, or was removed with its last state.
             let changed_at = of_package.max(presentity.map(|state| state.position).unwrap_or_default());
             is_unchanged &= changed_at > Position::default()
-                && changed_at.max(cx.shard.domain_changed_at(main)) <= delivered;
+                && changed_at.max(cx.shard.domain_changed_at(main)) <= delivered
+                && !cx.gate.has_timed_rules(main, presentity);
         }
         Some(if is_unchanged { Repeat::Slowly } else { Repeat::Soon })
     }

@@ -98,10 +98,25 @@ fn a_change_and_new_rules_of_its_own_domain_end_the_slow_pace_of_a_list() {
     set_status(&mut office, waiting, Status::Away);
     assert!(office.notified.contains_key(&calls[waiting]));
 
-    set_rules(&mut office, "other.test");
+    set_rules(&mut office, "other.test", "");
     assert!(office.notified.len() < LISTS / 2);
-    set_rules(&mut office, "lab.test");
+    set_rules(&mut office, "lab.test", "");
     assert_eq!(office.notified.len(), LISTS);
+}
+
+#[test]
+fn only_rules_with_a_period_keep_the_lists_from_the_slow_pace() {
+    let timed = "<rule id='a'><conditions><validity>\
+        <from>2090-01-01T00:00:00Z</from><until>2091-01-01T00:00:00Z</until></validity></conditions></rule>";
+    for (rule, are_all_repeated) in [("", false), (timed, true)] {
+        let (mut office, _) = office_with_unchanged_lists();
+        set_rules(&mut office, "lab.test", rule);
+        office.notified.clear();
+
+        take_over(&mut office);
+
+        assert_eq!(office.notified.len() == LISTS, are_all_repeated);
+    }
 }
 
 #[test]
@@ -232,11 +247,11 @@ fn take_over(office: &mut Office) {
     office.wait(1_000);
 }
 
-fn set_rules(office: &mut Office, domain: &str) {
+fn set_rules(office: &mut Office, domain: &str, rule: &str) {
     let rules = SetDocument {
         key: PresentityKey::of_domain(domain),
         kind: DocumentKind::Rules,
-        document: "<ruleset xmlns='urn:ietf:params:xml:ns:common-policy'/>".into(),
+        document: format!("<ruleset xmlns='urn:ietf:params:xml:ns:common-policy'>{rule}</ruleset>").into(),
         replaces: Position(0),
         write: Write::internal(),
     };
