@@ -28,6 +28,8 @@ pub(super) struct TakeoverQueue {
 /// When a new owner repeats a list.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Repeat {
+    /// The rules of an entry may have changed since the former owner's last report. The list has the pace of [`Repeat::Soon`].
+    WithNews,
     /// The watcher may lack a change, such as one in another group or at a peer.
     Soon,
     /// Each entry has a position in this group, from before the former owner's last report, and no rule with a period.
@@ -43,7 +45,8 @@ impl Repeat {
     /// Returns `None` if this is no list, or if an entry has changed since the last recorded deliveries of `owner`.
     pub fn of(cx: &mut Context<'_>, dialog: &Dialog, owner: NodeId) -> Option<Repeat> {
         let delivered = cx.shard.node(owner).filter(|_| dialog.is_list())?.delivered_upto;
-        let mut is_unchanged = !dialog.watches().is_empty();
+        let mut is_known = !dialog.watches().is_empty();
+        let mut has_news = false;
         for watch in dialog.watches() {
             let main = if watch.main.is_empty() { &watch.entry } else { &watch.main };
             let presentity = cx.shard.presentity_of(main);
@@ -51,13 +54,16 @@ impl Repeat {
             if of_package > delivered {
                 return None;
             }
-            // Without a position nothing is known: the entry is in another group or at a peer, or was removed with its last state.
             let changed_at = of_package.max(presentity.map(|state| state.position).unwrap_or_default());
-            is_unchanged &= changed_at > Position::default()
-                && changed_at.max(cx.shard.domain_changed_at(main)) <= delivered
-                && !cx.gate.has_timed_rules(main, presentity);
+            has_news |= changed_at.max(cx.shard.domain_changed_at(main)) > delivered;
+            // Without a position nothing is known: the entry is in another group or at a peer, or was removed with its last state.
+            is_known &= changed_at > Position::default() && !cx.gate.has_timed_rules(main, presentity);
         }
-        Some(if is_unchanged { Repeat::Slowly } else { Repeat::Soon })
+        Some(match (has_news, is_known) {
+            (true, _) => Repeat::WithNews,
+            (false, false) => Repeat::Soon,
+            (false, true) => Repeat::Slowly,
+        })
     }
 }
 
@@ -65,7 +71,7 @@ impl TakeoverQueue {
     pub fn push(&mut self, id: SubscriptionId, repeat: Repeat) {
         match repeat {
             Repeat::Slowly => self.slow.insert(id),
-            Repeat::Soon => self.waiting.insert(id),
+            Repeat::Soon | Repeat::WithNews => self.waiting.insert(id),
         };
     }
 

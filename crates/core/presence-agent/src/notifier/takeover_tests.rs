@@ -105,6 +105,24 @@ fn a_change_and_new_rules_of_its_own_domain_end_the_slow_pace_of_a_list() {
 }
 
 #[test]
+fn lists_that_have_missed_new_rules_are_not_slow_at_a_second_new_owner() {
+    let (mut office, _) = office_with_unchanged_lists();
+    office.term = None;
+    office.agent.give_to_silent_manager();
+    office.wait(200);
+    set_rules(&mut office, "lab.test", "");
+    office.allow_notifies(0);
+    office.term = Some(1);
+    office.wait(3_000);
+    assert_eq!((office.agent.counts().owned, office.notified.len()), (LISTS, 0));
+
+    office.restart(config(false));
+    office.wait(1_000);
+
+    assert_eq!(office.notified.len(), LISTS);
+}
+
+#[test]
 fn only_rules_with_a_period_keep_the_lists_from_the_slow_pace() {
     let timed = "<rule id='a'><conditions><validity>\
         <from>2090-01-01T00:00:00Z</from><until>2091-01-01T00:00:00Z</until></validity></conditions></rule>";

@@ -151,6 +151,10 @@ impl Office {
         self.agent.handle_dispatchers(BTreeMap::new(), clocks(self.time));
     }
 
+    pub fn allow_notifies(&mut self, notifies: usize) {
+        self.agent.allow_notifies(notifies, BTreeSet::new(), clocks(self.time));
+    }
+
     pub fn input(&mut self, input: Input) {
         self.agent.handle(input, clocks(self.time));
         self.wait(500);
