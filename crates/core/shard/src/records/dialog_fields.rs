@@ -144,8 +144,7 @@ impl<'a> DialogFields<'a> {
 
 /// Returns whether a value contains a line end or NUL.
 fn is_broken(value: &str) -> bool {
-    // Checking all bytes without an early exit is faster.
-    value.bytes().fold(false, |broken, byte| broken | matches!(byte, b'\r' | b'\n' | b'\0'))
+    memchr::memchr3(b'\r', b'\n', b'\0', value.as_bytes()).is_some()
 }
 
 /// Replaces line ends by spaces.
