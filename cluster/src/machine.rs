@@ -10,8 +10,6 @@ use tonic::transport::{Channel, Endpoint};
 #[cfg(any(test, feature = "mutants"))]
 use crate::simulation::Machine;
 
-/// Nice value of a thread that must not delay requests.
-const LOWER_PRIORITY: i32 = 10;
 pub const STREAM_WINDOW: u32 = 4 * 1024 * 1024;
 pub const CONNECTION_WINDOW: u32 = 16 * 1024 * 1024;
 const CONNECT_WAIT: Duration = Duration::from_secs(1);
@@ -45,8 +43,7 @@ pub fn in_background(name: &str, work: impl FnOnce() + Send + 'static) -> io::Re
         return Ok(());
     }
     let thread = std::thread::Builder::new().name(name.to_owned()).spawn(move || {
-        // Without a lower priority it works too.
-        let _ = rustix::process::nice(LOWER_PRIORITY);
+        runtime::lower_priority();
         work();
     });
     thread.map(drop)

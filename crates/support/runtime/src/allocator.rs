@@ -28,6 +28,14 @@ pub fn spawn_large<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static)
     spawn_boxed(Box::new(work))
 }
 
+/// Does the same as [`spawn_large`] with a lower priority, for work that no request waits for.
+pub fn spawn_in_background<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
+    spawn_large(move || {
+        crate::lower_priority();
+        work()
+    })
+}
+
 /// Frees a value of many megabytes on a thread of its own, and returns the free pages. The end of the process does not wait for that thread:
 /// it would delay the next start by seconds, and the system frees the memory anyway.
 pub fn drop_large(value: impl Send + 'static) {

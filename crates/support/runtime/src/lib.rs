@@ -11,7 +11,7 @@ pub use metrics;
 
 pub use self::supervisor::{Phase, Supervisor};
 pub use self::threads::{
-    end_turn, in_pool, is_in_pool, long_step, movable, run, spawn, spawn_blocking, spawn_in_pool, started,
-    tick,
+    end_turn, in_pool, is_in_pool, long_step, lower_priority, movable, run, spawn, spawn_blocking,
+    spawn_in_pool, started, tick,
 };
 pub use self::wall_clock::unix_millis;

@@ -64,6 +64,8 @@ const BUSY_MICROS: u64 = WINDOW_MICROS / 3;
 const MAX_ROUND: Duration = Duration::from_millis(80);
 /// How long movable tasks stay in the pool after the process was busy.
 const STAY_MICROS: u64 = 1_000_000;
+/// The nice value of a thread that must not delay requests.
+const LOWER_PRIORITY: i32 = 10;
 /// Blocking work of the pool may wait for a task of the main thread, which does not run during the shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -147,6 +149,13 @@ pub async fn long_step<T>(work: impl FnOnce() -> T) -> T {
     }
     let _pool = runtimes.pool.enter();
     block_in_place(work)
+}
+
+/// Lets the other threads of the process go before the calling thread, for the rest of its life. A container or a session has one share of
+/// the CPU time, and seconds of work at the usual priority would take half of that share from the requests.
+pub fn lower_priority() {
+    // Without a lower priority it works too.
+    let _ = rustix::process::nice(LOWER_PRIORITY);
 }
 
 /// Returns whether the calling task runs in the pool.

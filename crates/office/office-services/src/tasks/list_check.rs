@@ -166,8 +166,9 @@ async fn read(
         return Ok((known.map(|known| Arc::new(known.amended(&named, &list.accounts))), Extent::Part));
     }
     let catalogue = link.api()?.catalogue()?.tenancy.catalogue;
-    let compared = runtime::allocator::spawn_large(move || CheckedList::compare(&catalogue, &list.accounts));
-    let list = compared.await.map_err(|error| Status::internal(error.to_string()))?;
+    let compare = move || CheckedList::compare(&catalogue, &list.accounts);
+    let compared = runtime::allocator::spawn_in_background(compare).await;
+    let list = compared.map_err(|error| Status::internal(error.to_string()))?;
     Ok((Some(Arc::new(list)), Extent::Whole))
 }
 

@@ -1,6 +1,6 @@
 //! Keeps the catalogue in step with the accounts file or billing.
 //!
-//! The leader of the catalogue's group compares the whole list of accounts: when it becomes the leader, when a change of the served domains
+//! The leader of the catalogue's group compares the whole list of accounts: soon after its election, when a change of the served domains
 //! concerns that list, and every ten minutes. After a report it requests the named accounts, which may bring a new customer, and the whole
 //! list only if that part cannot decide. Every manager also enters the accounts that billing names in its answers.
 
@@ -33,6 +33,8 @@ const AFTER_FAILURE: Duration = Duration::from_secs(10);
 const PAUSE_FACTOR: u32 = 10;
 /// The same for a whole list that only shows whether a partial list has ended a problem.
 const REVIEW_FACTOR: u32 = 100;
+/// The time from an election to the first whole list, for each person of the catalogue. It is about the pause after a list of that size.
+const AFTER_ELECTION: Duration = Duration::from_micros(300);
 /// The accounts of a whole list that are planned and stored at a time, rounded up to whole tenants.
 const BATCH: usize = 5_000;
 /// The accounts that the health names as passed over.
@@ -131,7 +133,11 @@ pub async fn run(link: OfficeLink, auth: AuthLink, health: watch::Sender<Option<
         }
         if !api.leads_home() {
             health.send_replace(None);
-            due = Instant::now();
+            // The leader handles these reports, and the first list finds what it has left undone. That list waits, because a new leader
+            // is busy with the takeover, and a rolling restart would otherwise cost billing a whole list for each manager.
+            auth.changes.take();
+            last.unserved = None;
+            due = Instant::now() + AFTER_ELECTION.mul_f64(state.tenancy.catalogue.len() as f64).min(EVERY);
             continue;
         }
         // The account of an erased or renumbered person has its next user now.
@@ -288,7 +294,7 @@ async fn divide(
     tenancy: Tenancy,
     accounts: Vec<ListedAccount>,
 ) -> Result<(Vec<AccountBatch>, UnservedDomains), Status> {
-    let dividing = runtime::allocator::spawn_large(move || {
+    let dividing = runtime::allocator::spawn_in_background(move || {
         let mut unserved = UnservedDomains::default();
         unserved.add(&tenancy, &accounts);
         (importer(&tenancy).batches(accounts, BATCH), unserved)
@@ -479,7 +485,8 @@ async fn plan(
         name_shared_lists(&tenancy, &lists, &mut plan);
         (tenancy, plan)
     };
-    runtime::allocator::spawn_large(compare).await.map_err(|error| Status::internal(error.to_string()))
+    let planned = runtime::allocator::spawn_in_background(compare).await;
+    planned.map_err(|error| Status::internal(error.to_string()))
 }
 
 fn importer(tenancy: &Tenancy) -> Importer<'_> {
