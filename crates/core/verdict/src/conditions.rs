@@ -175,7 +175,7 @@ fn failing(FailingWork { area, title, reason, observers }: &FailingWork) -> Find
         WorkArea::Tenant => (FindingKind::TenantWorkFailing, in_background),
     };
     if !observers.is_empty() {
-        text += &format!(" Seen by manager {}.", words::list(observers.iter().map(String::as_str)));
+        text += &format!(" {}", words::seen_by("manager", observers.iter().map(String::as_str)));
     }
     let remedy = match area {
         WorkArea::Adapters => {

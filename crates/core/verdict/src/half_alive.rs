@@ -190,10 +190,10 @@ fn cut_off(member: &ObservedMember, links: &[BrokenLink<'_>]) -> Finding {
     let name = &member.name;
     let ends = links.iter().flat_map(|link| [link.from, link.to]);
     let others = words::list(ends.filter(|end| end.node != member.node).map(|end| &*end.name));
-    let observers = words::list(links.iter().map(|link| &*link.from.name));
+    let seen_by = words::seen_by("manager", links.iter().map(|link| &*link.from.name));
     FindingKind::ManagerCutOff.at(
         member.part(),
-        format!("Manager {name} has no link that works in both directions to {others}. Seen by manager {observers}."),
+        format!("Manager {name} has no link that works in both directions to {others}. {seen_by}"),
         "Stop no other manager. Check the firewall and the MTU on the way to `manager.grpc`, in both directions.",
     )
 }
@@ -202,16 +202,18 @@ fn without_progress(observations: &Observations, member: &ObservedMember) -> Opt
     // A manager that has just started catches up, which is no fault.
     let own = member.report.as_ref().filter(|own| !own.is_new)?;
     let leaders = observations.reports().filter(|(_, report)| report.without_progress.contains(&member.node));
-    let observers = words::list(leaders.map(|(leader, _)| &*leader.name));
-    if observers.is_empty() {
+    let leaders: Vec<_> = leaders.map(|(leader, _)| &*leader.name).collect();
+    if leaders.is_empty() {
         return None;
     }
+    let observers = words::list(leaders.iter().copied());
+    let seen_by = words::seen_by("manager", leaders.into_iter());
     let remedy = disk_remedy(own)
         .unwrap_or_else(|| format!("If this lasts, check its CPU, its disk, and its link to {observers}."));
     Some(FindingKind::ReplicaBehind.at(
         member.part(),
         format!(
-            "Manager {} does not keep up with the others, so they serve its phones. Seen by manager {observers}.",
+            "Manager {} does not keep up with the others, so they serve its phones. {seen_by}",
             member.name
         ),
         format!("Stop no other manager. {remedy}"),

@@ -61,13 +61,13 @@ fn are_cut_short(processes: &[ProcessSighting]) -> bool {
 }
 
 fn of_server(server: &RequestServer, reports: &[(&str, &FailedRequests)]) -> Finding {
-    let dispatchers = words::list(reports.iter().map(|(dispatcher, _)| *dispatcher));
+    let seen_by = words::seen_by("dispatcher", reports.iter().map(|(dispatcher, _)| *dispatcher));
     let requests: u64 = reports.iter().map(|(_, failed)| u64::from(failed.requests)).sum();
     match server {
         RequestServer::Managers => FindingKind::RequestsFailing.at(
             ServicePart::Cluster,
             format!(
-                "The managers gave 503, or no answer within 5 s, to {requests} requests of phones in the last 10 s. Seen by dispatcher {dispatchers}."
+                "The managers gave 503, or no answer within 5 s, to {requests} requests of phones in the last 10 s. {seen_by}"
             ),
             "If no other finding has the cause, look for a limit or for overload in the logs of the managers.",
         ),
@@ -85,7 +85,7 @@ fn of_server(server: &RequestServer, reports: &[(&str, &FailedRequests)]) -> Fin
             };
             kind.at(
                 ServicePart::Upstream(name.clone()),
-                format!("{subject} {state}, {effect}. Seen by dispatcher {dispatchers}."),
+                format!("{subject} {state}, {effect}. {seen_by}"),
                 "Check that it runs, its name, its certificate, and that its firewall admits the dispatchers.",
             )
         }
@@ -98,14 +98,14 @@ fn of_server(server: &RequestServer, reports: &[(&str, &FailedRequests)]) -> Fin
             };
             FindingKind::TenantPbxDown.at(
                 ServicePart::Cluster,
-                format!("{state}. Seen by dispatcher {dispatchers}."),
+                format!("{state}. {seen_by}"),
                 "`vedette ctl pbx check DOMAIN` tries each part of a PBX.",
             )
         }
         RequestServer::Proxy(address) => FindingKind::ProxyTlsFailing.at(
             ServicePart::Cluster,
             format!(
-                "TLS to the trusted proxy {address} fails, so lamps behind it show old states. Seen by dispatcher {dispatchers}."
+                "TLS to the trusted proxy {address} fails, so lamps behind it show old states. {seen_by}"
             ),
             "It must answer TLS at its Record-Route, with a certificate that names that host and is signed by `dispatcher.upstream_ca`. The dispatcher's log has the error.",
         ),

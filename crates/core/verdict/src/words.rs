@@ -8,6 +8,13 @@ pub fn list<'a>(names: impl Iterator<Item = &'a str>) -> String {
     Vec::from_iter(BTreeSet::from_iter(names)).join(", ")
 }
 
+/// Returns, for example, `Seen by managers a, b.`
+pub fn seen_by<'a>(role: &str, names: impl Iterator<Item = &'a str>) -> String {
+    let names = BTreeSet::from_iter(names);
+    let plural = if names.len() > 1 { "s" } else { "" };
+    format!("Seen by {role}{plural} {}.", list(names.into_iter()))
+}
+
 /// Returns the first names, for example `a, b, c and 7 more`.
 pub fn some<'a>(names: impl Iterator<Item = &'a str>) -> String {
     const MAX_NAMES: usize = 3;
@@ -42,4 +49,15 @@ pub fn rounded_duration(time: Duration) -> String {
     let fitting = units.into_iter().find(|(length, _)| milliseconds >= length * 19 / 10);
     let (length, unit) = fitting.unwrap_or((1_000, "seconds"));
     format!("{} {unit}", (milliseconds + length / 2) / length)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn several_observers_have_their_role_in_the_plural() {
+        assert_eq!(seen_by("manager", ["a", "a"].into_iter()), "Seen by manager a.");
+        assert_eq!(seen_by("manager", ["b", "a"].into_iter()), "Seen by managers a, b.");
+    }
 }
