@@ -7,5 +7,6 @@ mod list_cost;
 pub mod logins;
 pub mod pbx_kinds;
 pub mod pbx_people;
+mod recent_reports;
 pub mod supplier;
 pub mod tenants;

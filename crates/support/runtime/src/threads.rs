@@ -154,7 +154,7 @@ pub async fn long_step<T>(work: impl FnOnce() -> T) -> T {
 /// Lets the other threads of the process go before the calling thread, for the rest of its life. A container or a session has one share of
 /// the CPU time, and seconds of work at the usual priority would take half of that share from the requests.
 pub fn lower_priority() {
-    // Without a lower priority it works too.
+    // Ignore a failure: the work is still correct at the usual priority.
     let _ = rustix::process::nice(LOWER_PRIORITY);
 }
 

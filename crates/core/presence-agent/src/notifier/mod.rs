@@ -527,8 +527,8 @@ impl Notifier {
             "The watcher has the newest state from the previous owner"
         );
         self.wake(cx, id);
-        // A postponed list is new here, so it reads all its entries anyway. But only marked news keep the list pending in the log. Without
-        // that record, the next owner would compare the rules with this node's report, and take the list for unchanged.
+        // A postponed list is new here, so it reads all its entries anyway. Mark a list with news all the same, so that `take_delivered`
+        // records it as pending. Otherwise the next owner would treat that list as unchanged.
         if has_no_position && repeat.is_none_or(|repeat| repeat == Repeat::WithNews) {
             self.lists.mark_all(id);
             self.deliveries.compare_again(id);

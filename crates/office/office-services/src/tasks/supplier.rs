@@ -23,6 +23,7 @@ use tonic::Status;
 use tracing::debug;
 
 use super::list_cost::ListCost;
+use super::recent_reports::RecentReports;
 use crate::state::{OfficeApi, OfficeLink};
 use crate::writes::{customers, import_plans};
 
@@ -33,8 +34,9 @@ const AFTER_FAILURE: Duration = Duration::from_secs(10);
 const PAUSE_FACTOR: u32 = 10;
 /// The same for a whole list that only shows whether a partial list has ended a problem.
 const REVIEW_FACTOR: u32 = 100;
-/// The time from an election to the first whole list, for each person of the catalogue. It is about the pause after a list of that size.
-const AFTER_ELECTION: Duration = Duration::from_micros(300);
+/// The delay of a new leader's first whole list, for each person of the catalogue and at most. It roughly equals the pause after such a list.
+const DELAY_PER_PERSON: Duration = Duration::from_micros(300);
+const MAX_DELAY: Duration = Duration::from_secs(60);
 /// The accounts of a whole list that are planned and stored at a time, rounded up to whole tenants.
 const BATCH: usize = 5_000;
 /// The accounts that the health names as passed over.
@@ -114,6 +116,7 @@ pub async fn run(link: OfficeLink, auth: AuthLink, health: watch::Sender<Option<
         problems: Vec::new(),
     };
     let mut had_closed = false;
+    let mut recent = RecentReports::default();
     while let Ok(api) = link.api() {
         runtime::tick(STEP).await;
         let named_accounts = auth.take_accounts();
@@ -133,13 +136,14 @@ pub async fn run(link: OfficeLink, auth: AuthLink, health: watch::Sender<Option<
         }
         if !api.leads_home() {
             health.send_replace(None);
-            // The leader handles these reports, and the first list finds what it has left undone. That list waits, because a new leader
-            // is busy with the takeover, and a rolling restart would otherwise cost billing a whole list for each manager.
-            auth.changes.take();
+            recent.update(auth.changes.take(), Instant::now());
             last.unserved = None;
-            due = Instant::now() + AFTER_ELECTION.mul_f64(state.tenancy.catalogue.len() as f64).min(EVERY);
+            // A new leader is busy with the takeover, and a rolling restart would cost billing a whole list for each leader.
+            let delay = DELAY_PER_PERSON.mul_f64(state.tenancy.catalogue.len() as f64);
+            due = Instant::now() + delay.min(MAX_DELAY);
             continue;
         }
+        recent.take().for_each(|report| auth.changes.note(&report));
         // The account of an erased or renumbered person has its next user now.
         let has_closed = has_closed_addresses(&state.tenancy);
         let is_decided = |address: &String| {
@@ -485,8 +489,12 @@ async fn plan(
         name_shared_lists(&tenancy, &lists, &mut plan);
         (tenancy, plan)
     };
-    let planned = runtime::allocator::spawn_in_background(compare).await;
-    planned.map_err(|error| Status::internal(error.to_string()))
+    let planning = if is_complete {
+        runtime::allocator::spawn_in_background(compare)
+    } else {
+        runtime::allocator::spawn_large(compare)
+    };
+    planning.await.map_err(|error| Status::internal(error.to_string()))
 }
 
 fn importer(tenancy: &Tenancy) -> Importer<'_> {

@@ -34,8 +34,7 @@ pub async fn add(
     let max_tenants = link.api()?.limits().tenants;
     let tenancy = link.catalogue().newest().await?;
     let planning = move || (CustomerPlan::new(&tenancy, &accounts, source, max_tenants), accounts);
-    let planned = runtime::allocator::spawn_in_background(planning).await;
-    let (mut plan, accounts) = planned.map_err(interrupted)?;
+    let (mut plan, accounts) = runtime::allocator::spawn_large(planning).await.map_err(interrupted)?;
     let mut failure = None;
     while !plan.is_done() {
         let tenancy = link.catalogue().newest().await?;
