@@ -21,7 +21,7 @@ use rpc::v1::support_server::{Support, SupportServer};
 use runtime::{Phase, Supervisor};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
-use tokio::time::{Interval, MissedTickBehavior, interval};
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval};
 use tokio_stream::wrappers::WatchStream;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Server;
@@ -46,6 +46,8 @@ const MAX_OPEN: u32 = 1024;
 const MAX_OPEN_IN_STREAM: usize = 16_384;
 /// A stream with open requests is never silent for longer. A manager leaves an adapter after 400 ms of silence.
 const SIGN_EVERY: Duration = Duration::from_millis(100);
+/// Slow answers to questions of the background leave together, at multiples of this time.
+const BATCH_EVERY: Duration = Duration::from_millis(25);
 /// The interval of pings, which detect a manager that is gone.
 const PING_EVERY: Duration = Duration::from_secs(10);
 /// The time for open requests after a shutdown began.
@@ -345,7 +347,13 @@ async fn authorise_numbered(
     let wait = RequestWait { max: Duration::from_millis(max_wait_ms.into()), is_background };
     let request = request.ok_or_else(|| Status::invalid_argument("the field `request` is missing"))?;
     let account = request.account.clone();
+    let began = Instant::now();
     let answer = authoriser.authorise_with(request, wait).await;
+    // A busy billing system answers a walk over all accounts one by one, and each answer would wake every manager. A quick answer is
+    // not delayed, because the walk has few open questions, and would take many times as long.
+    if is_background && began.elapsed() >= BATCH_EVERY {
+        runtime::tick(BATCH_EVERY).await;
+    }
     let stale_seconds = Some(authoriser.stale_seconds());
     let numbered =
         NumberedAuthoriseResponse { number, stale_seconds, ..NumberedAuthoriseResponse::default() };
