@@ -349,11 +349,7 @@ async fn authorise_numbered(
     let account = request.account.clone();
     let began = Instant::now();
     let answer = authoriser.authorise_with(request, wait).await;
-    // A busy billing system answers a walk over all accounts one by one, and each answer would wake every manager. A quick answer is
-    // not delayed, because the walk has few open questions, and would take many times as long.
-    if is_background && began.elapsed() >= BATCH_EVERY {
-        runtime::tick(BATCH_EVERY).await;
-    }
+    await_batch(is_background, began.elapsed()).await;
     let stale_seconds = Some(authoriser.stale_seconds());
     let numbered =
         NumberedAuthoriseResponse { number, stale_seconds, ..NumberedAuthoriseResponse::default() };
@@ -365,4 +361,28 @@ async fn authorise_numbered(
             NumberedAuthoriseResponse { failure: failure.to_string(), is_unclear, is_queue_full, ..numbered }
         }
     })
+}
+
+/// Delays a slow answer of the background until the next batch. A busy billing system answers a walk over all accounts one by one, and each
+/// answer would wake every manager. A quick answer is not delayed, because the walk has few open questions, and would take many times as long.
+async fn await_batch(is_background: bool, waited: Duration) {
+    if is_background && waited >= BATCH_EVERY {
+        runtime::tick(BATCH_EVERY).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_slow_answer_of_the_background_waits_for_a_batch() {
+        let waits = |is_background, waited| await_batch(is_background, waited).now_or_never().is_none();
+
+        assert!(waits(true, BATCH_EVERY));
+        assert!(!waits(true, BATCH_EVERY / 2));
+        assert!(!waits(false, 100 * BATCH_EVERY));
+    }
 }
