@@ -87,6 +87,8 @@ pub(crate) struct Notifier {
     pub rechecks: RecheckQueue,
     /// The rechecks that may still begin during this input.
     recheck_steps: usize,
+    /// The steps that the walk over all accounts has made since the last tick.
+    walk_steps: usize,
     /// The lists; public for the answers of billing and the messages of other groups.
     pub lists: Lists,
     /// The watches at other presence services; public for their NOTIFYs.
@@ -145,6 +147,7 @@ impl Notifier {
             rules_walk: RulesWalk::default(),
             rechecks: RecheckQueue::default(),
             recheck_steps: 0,
+            walk_steps: 0,
             lists: Lists::new(env),
             peers: PeerWatches::new(&env.config),
             fetches: BTreeMap::new(),
@@ -327,10 +330,13 @@ impl Notifier {
     pub fn tick(&mut self, cx: &mut Context<'_>) {
         self.run_rules(cx);
         self.lists.tick(cx);
-        self.deliveries.tick();
+        if !cx.is_late() {
+            self.deliveries.tick();
+        }
         self.peers.tick(cx);
         self.rechecks.forget_old(cx.now.monotonic);
         self.rechecks.forget_removed(|id| cx.shard.subscription(id).is_some());
+        self.walk_steps = 0;
         self.request_rechecks();
         self.end_leftovers(cx);
         self.leave_old_flows(cx);
