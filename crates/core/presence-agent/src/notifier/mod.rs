@@ -21,6 +21,7 @@ mod size_signs;
 mod takeover_queue;
 #[cfg(test)]
 mod takeover_tests;
+mod tick_count;
 mod watch;
 mod watchers;
 
@@ -60,6 +61,7 @@ use sip::transaction::{ClientOutput, ClientTransactions, Completed};
 use sip::{Instant, Message};
 use size_signs::SizeChecks;
 use takeover_queue::Repeat;
+use tick_count::TickCount;
 pub(crate) use watchers::ListWatchers;
 
 use crate::context::pending::Waiting;
@@ -87,8 +89,8 @@ pub(crate) struct Notifier {
     pub rechecks: RecheckQueue,
     /// The rechecks that may still begin during this input.
     recheck_steps: usize,
-    /// The steps that the walk over all accounts has made since the last tick.
-    walk_steps: usize,
+    /// The steps of the walk over all accounts.
+    walk_steps: TickCount,
     /// The lists; public for the answers of billing and the messages of other groups.
     pub lists: Lists,
     /// The watches at other presence services; public for their NOTIFYs.
@@ -147,7 +149,7 @@ impl Notifier {
             rules_walk: RulesWalk::default(),
             rechecks: RecheckQueue::default(),
             recheck_steps: 0,
-            walk_steps: 0,
+            walk_steps: TickCount::default(),
             lists: Lists::new(env),
             peers: PeerWatches::new(&env.config),
             fetches: BTreeMap::new(),
@@ -336,7 +338,6 @@ impl Notifier {
         self.peers.tick(cx);
         self.rechecks.forget_old(cx.now.monotonic);
         self.rechecks.forget_removed(|id| cx.shard.subscription(id).is_some());
-        self.walk_steps = 0;
         self.request_rechecks();
         self.end_leftovers(cx);
         self.leave_old_flows(cx);

@@ -134,7 +134,9 @@ impl Notifier {
             return false;
         };
         self.recheck_steps -= 1;
-        self.walk_steps += usize::from(lane == RecheckLane::Walk);
+        if lane == RecheckLane::Walk {
+            self.walk_steps.increment(cx.now.monotonic);
+        }
         match due {
             DueRecheck::Account(account) => self.add_account(cx, RecheckLane::Walk, account),
             DueRecheck::Subscription(turn) => self.recheck(cx, turn),
@@ -144,7 +146,8 @@ impl Notifier {
 
     /// Returns whether a lane may make a step. Only the walk yields to the lamps, because a reported block must act at once.
     fn has_room(&self, cx: &Context<'_>, lane: RecheckLane) -> bool {
-        let yields = lane == RecheckLane::Walk && cx.is_late() && self.walk_steps >= LATE_STEPS_PER_TICK;
+        let has_had_steps = self.walk_steps.get(cx.now.monotonic) >= LATE_STEPS_PER_TICK;
+        let yields = lane == RecheckLane::Walk && cx.is_late() && has_had_steps;
         !yields && cx.outbox.pending.rechecks(lane) < RecheckQueue::MAX_OPEN
     }
 
@@ -189,7 +192,7 @@ impl Notifier {
     fn deactivate(&mut self, cx: &mut Context<'_>, id: SubscriptionId) {
         if cx.shard.live_subscription(id).is_some() {
             let cause = "the password has changed, or the tenant was suspended";
-            self.rechecks.count_deactivation();
+            self.rechecks.count_deactivation(cx.now.monotonic);
             self.propose_subscription_state(cx, id, WatcherStatus::Deactivated, cause);
         }
     }
