@@ -93,8 +93,6 @@ metric_list! {
         "1 while the auth-adapter reports changes of accounts, else 0.";
     counter FULL = "vedette_manager_full_total"
         "Times that a `bound` was reached.";
-    gauge CPU_WAIT = "vedette_manager_cpu_wait_ratio"
-        "The share of the last second in which the main thread waited for a core. From 0.2 on, the manager slows its work in the background down.";
     gauge MEMORY_USED = "vedette_process_memory_bytes"
         "Memory in use that the kernel cannot take back, in bytes.";
     gauge MEMORY_LIMIT = "vedette_process_memory_limit_bytes"

@@ -1,6 +1,5 @@
 //! The driver of a group: owns its agent, passes inputs to it, and performs its outputs.
 
-mod cpu_wait;
 mod input_delay;
 mod log;
 mod shell;
@@ -29,7 +28,6 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use self::cpu_wait::CpuWait;
 use self::input_delay::InputDelay;
 use self::log::Clock;
 use self::shell::ManagerShell;
@@ -38,7 +36,7 @@ use crate::groups::api_link::MemberApi;
 use crate::groups::office::{KnownPbxs, Office};
 use crate::history::writer::HistoryWriter;
 use crate::links::spans::Tracer;
-use crate::metrics::{CPU_WAIT, Gauges, Meters, Tally};
+use crate::metrics::{Gauges, Meters, Tally};
 use crate::reload::{ManagerCustomers, ManagerLimits};
 use crate::routing::demux::Routes;
 use crate::routing::input::DriverInput;
@@ -66,7 +64,6 @@ pub struct Driver {
     /// The inputs that were handled since NOTIFYs were last allowed.
     handled_inputs: usize,
     input_delay: InputDelay,
-    cpu_wait: CpuWait,
     gauges: Gauges,
     sampling: sip::Sampling,
 }
@@ -97,7 +94,7 @@ enum Signal {
     Customers,
     Pbxs,
     Jobs,
-    Measure,
+    ShowCounts,
 }
 
 /// What all drivers of a manager share.
@@ -195,7 +192,6 @@ impl Driver {
             last_ticket,
             handled_inputs: 0,
             input_delay: InputDelay::default(),
-            cpu_wait: CpuWait::default(),
             gauges,
             sampling: config.traces.sampling(),
         })
@@ -348,7 +344,7 @@ impl Driver {
             changes(&self.customers, Signal::Customers),
             changes(&self.pbxs, Signal::Pbxs),
             self.shell.jobs.wakeups().map(|()| Signal::Jobs).boxed(),
-            stream::iter([()]).chain(ticks).map(|()| Signal::Measure).boxed(),
+            stream::iter([()]).chain(ticks).map(|()| Signal::ShowCounts).boxed(),
         ])
     }
 
@@ -387,17 +383,8 @@ impl Driver {
             }
             Signal::Pbxs => self.follow_pbxs(),
             Signal::Jobs => self.take_job_inputs(),
-            Signal::Measure => {
-                self.measure_cpu_wait();
-                self.show_counts();
-            }
+            Signal::ShowCounts => self.show_counts(),
         }
-    }
-
-    fn measure_cpu_wait(&mut self) {
-        let Some(share) = self.cpu_wait.measure() else { return };
-        metrics::gauge!(CPU_WAIT).set(share);
-        self.agent.note_cpu_wait(share, self.now());
     }
 
     fn now(&self) -> Now {

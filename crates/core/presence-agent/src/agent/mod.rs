@@ -314,11 +314,6 @@ impl Agent {
         self.finish_input(now);
     }
 
-    /// Takes the share of the last second in which the process has waited for a core.
-    pub fn note_cpu_wait(&mut self, share: f64, now: Now) {
-        self.status.lateness.note_cpu_wait(share, now.monotonic);
-    }
-
     /// Sets how long the inputs of this agent wait at present before they are handled.
     pub fn set_input_delay(&mut self, delay: Duration) {
         self.status.lateness.input_delay = delay;

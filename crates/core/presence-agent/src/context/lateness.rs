@@ -1,5 +1,4 @@
-//! Whether this manager lacks the CPU time for its work, judged by its wait for a core, the wait of its inputs, and the age of the log
-//! entries that it applies.
+//! Whether this manager lacks the CPU time for its work, judged by the wait of its inputs and the age of the log entries that it applies.
 //!
 //! An entry is also old behind a slow disk or a long link, and less work would not change that. So only the age above the usual age counts,
 //! like the queueing delay of LEDBAT (RFC 6817).
@@ -8,7 +7,7 @@ use std::time::Duration;
 
 use sip::Instant;
 
-/// Pass each applied entry to [`Self::note_entry`], and each measurement of the system to [`Self::note_cpu_wait`].
+/// Pass each applied entry to [`Self::note_entry`].
 #[derive(Debug, Default)]
 pub(crate) struct Lateness {
     /// See [`crate::Agent::set_input_delay`].
@@ -23,12 +22,10 @@ pub(crate) struct Lateness {
 const MAX_DELAY: Duration = Duration::from_millis(100);
 /// How long a manager then counts as late.
 const LATE_FOR: Duration = Duration::from_secs(1);
-/// A manager is also late if it waits for a core during this share of the time. A change passes a dozen such waits on its way to a lamp.
-const MAX_CPU_WAIT: f64 = 0.2;
-/// How long a manager then counts as late. The wait falls as soon as the work slows down, so a short time would only interrupt that work.
-const SHORT_OF_CPU_FOR: Duration = Duration::from_secs(4);
 /// The usual age rises by at most the time that passes, divided by this number. So a delay of a second counts as late for 90 s.
 const RISE_DIVISOR: u32 = 100;
+/// A late manager divides its background work by this number. The work never stops, because the cause may last.
+const BACKGROUND_DIVISOR: usize = 32;
 
 impl Lateness {
     /// Takes the age of a log entry when it is applied.
@@ -37,19 +34,14 @@ impl Lateness {
         self.last_entry_at = now;
         self.usual_age = age.min(self.usual_age + rise);
         if self.input_delay.max(age - self.usual_age) >= MAX_DELAY {
-            self.late_until = self.late_until.max(now + LATE_FOR);
+            self.late_until = now + LATE_FOR;
         }
     }
 
-    /// Takes the share of the last second in which the process was ready to run, and had no core.
-    pub fn note_cpu_wait(&mut self, share: f64, now: Instant) {
-        if share >= MAX_CPU_WAIT {
-            self.late_until = now + SHORT_OF_CPU_FOR;
-        }
-    }
-
-    pub fn is_late(&self, now: Instant) -> bool {
-        now < self.late_until || self.input_delay >= MAX_DELAY
+    /// Returns how many pieces of background work may be open. `usual` is the number while the manager keeps up.
+    pub fn background_limit(&self, usual: usize, now: Instant) -> usize {
+        let is_late = now < self.late_until || self.input_delay >= MAX_DELAY;
+        if is_late { usual.div_ceil(BACKGROUND_DIVISOR) } else { usual }
     }
 }
 
@@ -60,57 +52,44 @@ mod tests {
     #[test]
     fn a_late_entry_slows_the_background_down_for_a_second() {
         let mut lateness = Lateness::default();
-        assert!(!is_late_after(&mut lateness, 0..10_000, 5));
+        assert_eq!(limit_after(&mut lateness, 0..10_000, 5), 32);
 
-        assert!(is_late_after(&mut lateness, 10_000..10_100, 200));
+        assert_eq!(limit_after(&mut lateness, 10_000..10_100, 200), 1);
 
-        assert!(is_late_after(&mut lateness, 10_100..11_000, 5));
-        assert!(!is_late_after(&mut lateness, 11_000..11_100, 5));
+        assert_eq!(limit_after(&mut lateness, 10_100..11_000, 5), 1);
+        assert_eq!(limit_after(&mut lateness, 11_000..11_100, 5), 32);
     }
 
     #[test]
     fn inputs_that_wait_slow_the_background_down_although_the_log_is_quiet_or_in_time() {
         let mut lateness = Lateness { input_delay: MAX_DELAY, ..Lateness::default() };
 
-        assert!(lateness.is_late(Instant(0)));
-        assert!(is_late_after(&mut lateness, 0..1_000, 5));
+        assert_eq!(lateness.background_limit(32, Instant(0)), 1);
+        assert_eq!(limit_after(&mut lateness, 0..1_000, 5), 1);
     }
 
     #[test]
     fn the_age_that_a_long_link_gives_every_entry_slows_nothing_down() {
         let mut lateness = Lateness::default();
 
-        assert!(!is_late_after(&mut lateness, 0..20_000, 180));
+        assert_eq!(limit_after(&mut lateness, 0..20_000, 180), 32);
 
-        assert!(is_late_after(&mut lateness, 20_000..20_100, 300));
+        assert_eq!(limit_after(&mut lateness, 20_000..20_100, 300), 1);
     }
 
     #[test]
     fn a_manager_that_stays_a_second_behind_is_still_late_after_a_minute() {
         let mut lateness = Lateness::default();
-        is_late_after(&mut lateness, 0..600_000, 5);
+        limit_after(&mut lateness, 0..600_000, 5);
 
-        assert!(is_late_after(&mut lateness, 600_000..660_000, 1_000));
-    }
-
-    #[test]
-    fn a_long_wait_for_a_core_slows_the_background_down_for_some_seconds() {
-        let mut lateness = Lateness::default();
-        lateness.note_cpu_wait(MAX_CPU_WAIT / 2.0, Instant(0));
-        assert!(!lateness.is_late(Instant(0)));
-
-        lateness.note_cpu_wait(MAX_CPU_WAIT, Instant(0));
-        lateness.note_entry(MAX_DELAY, Instant(0));
-
-        assert!(lateness.is_late(Instant(0) + 2 * LATE_FOR));
-        assert!(!lateness.is_late(Instant(0) + SHORT_OF_CPU_FOR));
+        assert_eq!(limit_after(&mut lateness, 600_000..660_000, 1_000), 1);
     }
 
     /// Applies an entry of this age every 100 ms. All times are in milliseconds.
-    fn is_late_after(lateness: &mut Lateness, times: std::ops::Range<u64>, age: u64) -> bool {
+    fn limit_after(lateness: &mut Lateness, times: std::ops::Range<u64>, age: u64) -> usize {
         for time in times.step_by(100) {
             lateness.note_entry(Duration::from_millis(age), Instant(time));
         }
-        lateness.is_late(lateness.last_entry_at)
+        lateness.background_limit(32, lateness.last_entry_at)
     }
 }

@@ -68,9 +68,9 @@ impl Context<'_> {
         sip::Instant(self.now.monotonic.0.saturating_sub(delay))
     }
 
-    /// Returns whether this manager lacks CPU time, so that its background work must leave that time to the lamps.
-    pub fn is_late(&self) -> bool {
-        self.status.lateness.is_late(self.now.monotonic)
+    /// See [`Lateness::background_limit`].
+    pub fn background_limit(&self, usual: usize) -> usize {
+        self.status.lateness.background_limit(usual, self.now.monotonic)
     }
 
     /// Returns the reply to a request of the API that is not admitted.

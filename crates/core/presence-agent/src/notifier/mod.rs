@@ -21,7 +21,6 @@ mod size_signs;
 mod takeover_queue;
 #[cfg(test)]
 mod takeover_tests;
-mod tick_count;
 mod watch;
 mod watchers;
 
@@ -61,7 +60,6 @@ use sip::transaction::{ClientOutput, ClientTransactions, Completed};
 use sip::{Instant, Message};
 use size_signs::SizeChecks;
 use takeover_queue::Repeat;
-use tick_count::TickCount;
 pub(crate) use watchers::ListWatchers;
 
 use crate::context::pending::Waiting;
@@ -89,8 +87,6 @@ pub(crate) struct Notifier {
     pub rechecks: RecheckQueue,
     /// The rechecks that may still begin during this input.
     recheck_steps: usize,
-    /// The steps of the walk over all accounts.
-    walk_steps: TickCount,
     /// The lists; public for the answers of billing and the messages of other groups.
     pub lists: Lists,
     /// The watches at other presence services; public for their NOTIFYs.
@@ -149,7 +145,6 @@ impl Notifier {
             rules_walk: RulesWalk::default(),
             rechecks: RecheckQueue::default(),
             recheck_steps: 0,
-            walk_steps: TickCount::default(),
             lists: Lists::new(env),
             peers: PeerWatches::new(&env.config),
             fetches: BTreeMap::new(),
@@ -332,9 +327,7 @@ impl Notifier {
     pub fn tick(&mut self, cx: &mut Context<'_>) {
         self.run_rules(cx);
         self.lists.tick(cx);
-        if !cx.is_late() {
-            self.deliveries.tick();
-        }
+        self.deliveries.tick();
         self.peers.tick(cx);
         self.rechecks.forget_old(cx.now.monotonic);
         self.rechecks.forget_removed(|id| cx.shard.subscription(id).is_some());

@@ -23,9 +23,6 @@ use crate::subscription_log::log_subscription;
 
 /// The accounts and subscriptions that one input rechecks. Without an open question nothing else would end the step, and requests would wait.
 const STEPS_PER_INPUT: usize = 256;
-/// The accounts and subscriptions that the walk of a late manager rechecks in a tick. The walk never stops, because the cause may last.
-/// Fewer open questions would not slow it down: one question at each manager already keeps billing busy.
-const LATE_STEPS_PER_TICK: usize = 16;
 
 impl Notifier {
     /// Handles a report of billing about changed accounts.
@@ -125,30 +122,21 @@ impl Notifier {
         let next_account = |from| cx.shard.subscriptions_by_account(from).next().map(|(account, _)| account);
         // Before the Boot is in the log, this node does not know what it owns. Without the catalogue it would take each watcher for an
         // unknown account, and reject it.
-        let has_room = |lane: &RecheckLane| cx.status.booted && self.has_room(cx, *lane);
+        let has_room =
+            |lane: &RecheckLane| cx.status.booted && cx.outbox.pending.rechecks(*lane) < max_open(cx, *lane);
         let lanes = [RecheckLane::Named, RecheckLane::Walk].map(|lane| Some(lane).filter(has_room));
         let mut lanes = lanes.into_iter().flatten();
-        let take_due = |lane| Some((lane, self.rechecks.take_due(lane, next_account, cx.now.monotonic)?));
-        let Some((lane, due)) = lanes.find_map(take_due) else {
+        let Some(due) = lanes.find_map(|lane| self.rechecks.take_due(lane, next_account, cx.now.monotonic))
+        else {
             self.recheck_steps = 0;
             return false;
         };
         self.recheck_steps -= 1;
-        if lane == RecheckLane::Walk {
-            self.walk_steps.increment(cx.now.monotonic);
-        }
         match due {
             DueRecheck::Account(account) => self.add_account(cx, RecheckLane::Walk, account),
             DueRecheck::Subscription(turn) => self.recheck(cx, turn),
         }
         true
-    }
-
-    /// Returns whether a lane may make a step. Only the walk yields to the lamps, because a reported block must act at once.
-    fn has_room(&self, cx: &Context<'_>, lane: RecheckLane) -> bool {
-        let has_had_steps = self.walk_steps.get(cx.now.monotonic) >= LATE_STEPS_PER_TICK;
-        let yields = lane == RecheckLane::Walk && cx.is_late() && has_had_steps;
-        !yields && cx.outbox.pending.rechecks(lane) < RecheckQueue::MAX_OPEN
     }
 
     /// Queues the recheck of one subscription, if this node owns it or has to deactivate it.
@@ -192,7 +180,7 @@ impl Notifier {
     fn deactivate(&mut self, cx: &mut Context<'_>, id: SubscriptionId) {
         if cx.shard.live_subscription(id).is_some() {
             let cause = "the password has changed, or the tenant was suspended";
-            self.rechecks.count_deactivation(cx.now.monotonic);
+            self.rechecks.count_deactivation();
             self.propose_subscription_state(cx, id, WatcherStatus::Deactivated, cause);
         }
     }
@@ -312,6 +300,14 @@ impl Notifier {
     }
 }
 
+/// Returns how many questions of a lane may be open. Only the walk yields to the lamps, because a reported block must act at once.
+fn max_open(cx: &Context<'_>, lane: RecheckLane) -> usize {
+    match lane {
+        RecheckLane::Named => RecheckQueue::MAX_OPEN,
+        RecheckLane::Walk => cx.background_limit(RecheckQueue::MAX_OPEN),
+    }
+}
+
 /// Returns whether this manager asks about a subscription. With an outdated catalogue it might deny a watcher of another owner by mistake.
 fn may_decide(cx: &Context<'_>, lane: RecheckLane, id: SubscriptionId) -> bool {
     is_owned(cx, id) || lane == RecheckLane::Named && !cx.shard.is_ahead_of(&cx.env.tenancy.catalogue)
@@ -377,23 +373,5 @@ mod tests {
         office.is_billing_slow = false;
         office.wait(2_000);
         assert!(calls.iter().all(|call| office.shown(call).contains("reason=rejected")));
-    }
-
-    #[test]
-    fn a_late_manager_walks_slowly_but_ends_a_named_account_at_once() {
-        let mut office = Office::start(config(false));
-        let watch = |n| office.watch(&format!("u{n}@lab.test"), "bob@lab.test", "presence");
-        let calls: Vec<_> = (0..200).map(watch).collect();
-        let is_rejected = |office: &Office, call: &String| office.shown(call).contains("reason=rejected");
-        let rejected = |office: &Office| calls.iter().filter(|call| is_rejected(office, call)).count();
-        office.billing = |_, answer| answer.decision = BillingDecision::Deny;
-        office.lack_cpu();
-
-        office.input(Input::Invalidated(Invalidated::All));
-        assert!((1..100).contains(&rejected(&office)), "{}", rejected(&office));
-
-        let accounts = (0..200).map(|n| PresentityKey::restored(&format!("u{n}@lab.test")));
-        office.input(Input::Invalidated(Invalidated::Accounts(accounts.collect())));
-        assert_eq!(rejected(&office), 200);
     }
 }

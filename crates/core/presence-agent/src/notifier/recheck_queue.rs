@@ -12,11 +12,11 @@ use std::time::Duration;
 use placement::{PresentityKey, timeouts};
 use sip::Instant;
 
-use super::tick_count::TickCount;
 use crate::auth::{Authorisation, BillingDecision, Invalidated};
 use crate::context::pending::{RecheckLane, RecheckStep, RecheckTurn};
 use crate::mutants::{Mutant, broken};
 use crate::shard::{SubscriptionId, account_hash};
+use crate::values::TICK;
 
 /// Pass each report of billing to [`Self::report`]. Take the work from [`Self::take_due`], and pass each answer to [`Self::handle_answer`].
 #[derive(Debug, Default)]
@@ -34,8 +34,9 @@ pub(crate) struct RecheckQueue {
     due_deactivations: NewestFirst,
     /// The last subscription of `to_deactivate` that [`Self::forget_removed`] has checked in its present round.
     last_swept: Option<SubscriptionId>,
-    /// The deactivations that were proposed.
-    deactivated: TickCount,
+    /// The deactivations that were proposed in the present interval, and the end of that interval.
+    deactivated: usize,
+    interval_end: Instant,
     named: Lane,
     walked: Lane,
     fast_walk: Option<Walk>,
@@ -112,7 +113,7 @@ impl RecheckQueue {
     pub const MAX_OPEN: usize = 32;
     /// The duration of a walk after a short gap.
     pub const SLOW_WALK: Duration = Duration::from_secs(600);
-    /// The deactivations in each tick. Each causes a NOTIFY and a new SUBSCRIBE, so the phones of a large customer would otherwise
+    /// The deactivations in each [`TICK`]. Each causes a NOTIFY and a new SUBSCRIBE, so the phones of a large customer would otherwise
     /// fill the queues of the dispatchers and delay the lamps of all customers. Few in unit tests, so that a test has several intervals.
     pub const MAX_DEACTIVATIONS: usize = if cfg!(test) { 16 } else { 128 };
     /// The marks that one call of [`Self::forget_removed`] checks.
@@ -200,14 +201,22 @@ impl RecheckQueue {
         }
     }
 
-    /// Returns the next subscription to deactivate, unless this interval has had its deactivations.
+    /// Returns the next subscription to deactivate, unless this interval has had its deactivations. The limit is one of time, because
+    /// reports of billing and changes of the catalogue add any number of inputs and ticks.
     pub fn take_deactivation(&mut self, now: Instant) -> Option<SubscriptionId> {
-        if self.deactivated.get(now) < Self::MAX_DEACTIVATIONS { self.due_deactivations.pop() } else { None }
+        if self.due_deactivations.is_empty() {
+            return None;
+        }
+        if self.interval_end <= now {
+            self.interval_end = (now + Duration::from_millis(1)).rounded_up(TICK);
+            self.deactivated = 0;
+        }
+        if self.deactivated < Self::MAX_DEACTIVATIONS { self.due_deactivations.pop() } else { None }
     }
 
     /// Counts a proposed deactivation. A subscription that had ended already does not count.
-    pub fn count_deactivation(&mut self, now: Instant) {
-        self.deactivated.increment(now);
+    pub fn count_deactivation(&mut self) {
+        self.deactivated += 1;
     }
 
     pub fn has_due_deactivations(&self) -> bool {

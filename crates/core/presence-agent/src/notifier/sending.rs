@@ -48,8 +48,7 @@ impl Notifier {
         let shard = cx.shard;
         let now = cx.now.monotonic;
         let domain_of = |id| shard.subscription(id).map_or(0, |subscription| hash_of_domain(subscription));
-        let max_lists =
-            if cx.is_late() { takeover_queue::MAX_OPEN_IF_LATE } else { takeover_queue::MAX_OPEN };
+        let max_lists = cx.background_limit(takeover_queue::MAX_OPEN);
         while !cx.outbox.has_questions() {
             if let Some((id, user)) = self.peers.next_changed() {
                 self.lists.mark_entry(id, &user);

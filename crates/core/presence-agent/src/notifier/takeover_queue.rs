@@ -6,7 +6,7 @@
 //! manager itself, every change would wait behind the responses to all open lists. So a late manager opens fewer.
 //!
 //! A list whose entries are unchanged in the log is repeated only for what has no position, such as a new name of an entry. That is rare, so
-//! these lists have a slow pace, and wait while the manager is late. Most get their full state earlier, with the next change of an entry.
+//! these lists have a fixed, slow pace. Most get their full state earlier, with the next change of an entry.
 
 use std::collections::BTreeSet;
 
@@ -40,7 +40,6 @@ pub(crate) enum Repeat {
 pub(crate) const SLOW_PER_TICK: usize = 2;
 /// With a round trip of 50 ms these are 2,500 NOTIFYs per second. A busy manager handles their responses well within Timer E.
 pub(crate) const MAX_OPEN: usize = 128;
-pub(crate) const MAX_OPEN_IF_LATE: usize = 4;
 
 impl Repeat {
     /// Returns `None` if this is no list, or if an entry has changed since the last recorded deliveries of `owner`.

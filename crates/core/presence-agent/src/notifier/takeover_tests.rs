@@ -9,7 +9,7 @@ use presence::status::Status;
 use proto::v1;
 use proto::v1::command::Kind;
 
-use super::takeover_queue::{MAX_OPEN, MAX_OPEN_IF_LATE, SLOW_PER_TICK};
+use super::takeover_queue::{MAX_OPEN, SLOW_PER_TICK};
 use crate::agent::testing::{Manager, config};
 use crate::api::{ApiRequest, ApiTicket, SetDocument, SetSource, SourceState, Write};
 use crate::auth::{Authorisation, AuthorisationPriority, BillingDecision, Invalidated, Subject};
@@ -55,18 +55,6 @@ fn a_new_owner_repeats_unchanged_lists_at_a_slow_pace() {
     assert_eq!(office.agent.counts().dirty, 0, "an alert would report late lamps");
     office.wait(100 * LISTS as u64);
     assert!(calls.iter().all(|call| office.notified[call].len() == 1));
-}
-
-#[test]
-fn unchanged_lists_wait_while_their_new_owner_lacks_cpu_time() {
-    let (mut office, _) = office_with_unchanged_lists();
-    office.lack_cpu();
-
-    take_over(&mut office);
-
-    assert_eq!(office.notified.len(), 0);
-    office.wait(5_000 + 100 * LISTS as u64);
-    assert_eq!(office.notified.len(), LISTS);
 }
 
 #[test]
@@ -198,7 +186,7 @@ fn a_new_owner_that_applies_its_log_late_repeats_fewer_lists_at_a_time() {
     office.is_stalled = false;
     office.wait(200);
 
-    assert_eq!(office.notified.len(), MAX_OPEN_IF_LATE);
+    assert_eq!(office.notified.len(), MAX_OPEN / 32);
     office.wait(3_000);
     assert_eq!(office.notified.len(), calls.len());
 }

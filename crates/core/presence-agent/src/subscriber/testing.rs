@@ -151,11 +151,6 @@ impl Office {
         self.agent.handle_dispatchers(BTreeMap::new(), clocks(self.time));
     }
 
-    /// Makes the agent late for some seconds.
-    pub fn lack_cpu(&mut self) {
-        self.agent.note_cpu_wait(1.0, clocks(self.time));
-    }
-
     pub fn allow_notifies(&mut self, notifies: usize) {
         self.agent.allow_notifies(notifies, BTreeSet::new(), clocks(self.time));
     }

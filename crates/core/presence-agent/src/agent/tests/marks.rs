@@ -267,18 +267,16 @@ fn a_reported_block_does_not_wait_for_the_walk() {
 }
 
 #[test]
-fn the_walk_is_slow_for_a_second_after_a_late_entry() {
-    let mut office = office_with_phones(100, &KEYS[..1]);
+fn the_walk_keeps_one_question_open_for_a_second_after_a_late_entry() {
+    let mut office = office_with_phones(50, &KEYS[..1]);
     office.wait(1_000);
     office.apply_late(200);
 
-    office.input_at_once(Input::Invalidated(Invalidated::All));
-    let while_late = answer_all(&mut office, marked).len();
-    office.wait(1_200);
-    let afterwards = answer_all(&mut office, marked).len();
+    office.input(Input::Invalidated(Invalidated::All));
+    assert_eq!(office.questions.len(), 1);
 
-    assert!((1..RecheckQueue::MAX_OPEN).contains(&while_late), "{while_late}");
-    assert_eq!(while_late + afterwards, 100);
+    office.wait(1_200);
+    assert_eq!(office.questions.len(), RecheckQueue::MAX_OPEN);
 }
 
 /// Returns an office whose questions wait for the test, and whose catalogue has billing's list.
