@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catalogue::succession::{has_left, is_name_of_person, is_unpaired_person, name_words};
+use catalogue::succession::{has_left, has_role_or_login, is_name_of_person, is_unpaired_person, name_words};
 use catalogue::{PeopleQuery, Tenancy, domain_of, person_card};
 use proto::v1::{PersonCard, UnpairedPeople, UnpairedPerson};
 
@@ -41,6 +41,7 @@ pub fn unpaired_people(tenancy: &Tenancy, domains: &[String]) -> UnpairedPeople 
     let mut suggested = Vec::new();
     let mut others = Vec::new();
     for (person, place) in people.into_iter().zip(suggestions) {
+        let place = place.filter(|place| !is_login_of_other(tenancy, &entries[*place], &person));
         let list = if place.is_some() { &mut suggested } else { &mut others };
         list.push(UnpairedPerson {
             person: Some(person),
@@ -93,6 +94,12 @@ fn suggestions(people: &[PersonCard], entries: &[PersonCard]) -> Vec<Option<usiz
 /// Suggestions are accepted many at a time, and a wrong one would pass a role or a block to a colleague.
 fn is_ordinary(card: &PersonCard) -> bool {
     card.role.is_empty() && !card.has_left
+}
+
+/// Returns whether a colleague logs in to the entry under another mail address. After a wrong pair that log-in would open the person's pages.
+fn is_login_of_other(tenancy: &Tenancy, entry: &PersonCard, person: &PersonCard) -> bool {
+    let has_other_mail = !["", &person.email].contains(&entry.email.as_str());
+    has_other_mail && tenancy.catalogue.person(&entry.address).is_some_and(|entry| has_role_or_login(&entry))
 }
 
 fn words_of(card: &PersonCard) -> Vec<String> {

@@ -4,7 +4,7 @@ use catalogue::succession::{
     SCIM, UNNAMED, has_id, is_desk, is_extension, is_name, is_name_of_person, is_other_name, name_hash,
     name_words, scim_id,
 };
-use proto::v1::Person;
+use proto::v1::{Person, SupplierRecord};
 
 use super::rows::Row;
 
@@ -51,6 +51,10 @@ impl Row {
         self.has_name() && is_name(&person.name) && !is_desk(person) && !self.has_other_name(person)
     }
 
+    pub fn has_present_name(&self, person: &Person) -> bool {
+        self.has_same_name(person) && !is_other_name(&person.name, self.fields.name())
+    }
+
     /// Returns whether the row has the person's number, and one name abbreviates the other, as a PBX does.
     pub fn is_spelling_of(&self, person: &Person) -> bool {
         let [own, other] = [self.fields.name(), &person.name].map(name_words);
@@ -78,9 +82,17 @@ impl Row {
             && catalogue::names(person).all(|name| name != self.address)
     }
 
-    /// Returns whether a user of SCIM gives the number of another user as the work number, as colleagues do with a switchboard.
+    /// Returns whether the row is a user of SCIM, and another user has its number or waits for it. Colleagues share that of a switchboard.
+    pub fn shares_number(&self, holder: &Person) -> bool {
+        let waiting = holder.waiting.as_ref().and_then(|row| row.record.as_ref());
+        // Only SCIM has user names.
+        let is_other_user =
+            |record: &SupplierRecord| !["", &self.record.user_name].contains(&&*record.user_name);
+        self.is_scim() && (self.has_other_id(holder) || waiting.is_some_and(is_other_user))
+    }
+
     pub fn shares_work_number(&self, holder: &Person) -> bool {
-        self.has_work_number() && self.has_other_id(holder)
+        self.has_work_number() && self.shares_number(holder)
     }
 
     /// Returns whether the row is a user of SCIM who can be stored without the number.

@@ -142,7 +142,8 @@ impl Matcher<'_> {
         let blocks = row.fields.is_blocked() && !is_blocked(person);
         let differences = [renames, has_other_number, returns, blocks, adds_key];
         let has_same_number = row.address == person.address;
-        let agreements = [row.has_same_mail(person), row.has_same_name(person), has_same_number];
+        // A former name or an abbreviation may be the name of a joiner.
+        let agreements = [row.has_same_mail(person), row.has_present_name(person), has_same_number];
         count(&differences) > count(&agreements)
     }
 

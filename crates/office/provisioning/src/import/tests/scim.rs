@@ -361,3 +361,46 @@ fn a_file_changes_a_department_only_if_the_provider_sends_none() {
         assert_eq!(person(&tenancy, "101").department, expected);
     }
 }
+
+#[test]
+fn colleagues_who_name_the_switchboard_of_the_pbx_are_stored_without_it() {
+    let pbx = ImportOptions { source: RowSource::Pbx, ..ImportOptions::default() };
+    let listed = stored(&empty(), plan(&empty(), rows(&["100,Switchboard"]), &pbx));
+    let answer = ImportOptions { source: RowSource::Waiting, ..decision("100", RowChoice::DifferentPerson) };
+
+    let sent = ["100,Eva", "100,Gina", "100,Eva"]
+        .into_iter()
+        .fold(listed, |tenancy, line| send_user(&tenancy, line, 0, None));
+    assert_eq!(everybody(&sent), ["100 Switchboard user", "gina Gina user"]);
+
+    let answered = stored(&sent, plan(&sent, Vec::new(), &answer));
+    let repeated = send_user(&answered, "100,Eva", person(&answered, "eva").id, None);
+    assert_eq!(everybody(&repeated), ["100 Switchboard user", "eva Eva user", "gina Gina user"]);
+    assert_eq!(person(&repeated, "100").waiting, None);
+}
+
+#[test]
+fn an_abbreviation_at_another_number_is_a_question() {
+    let pbx = ImportOptions { source: RowSource::Pbx, ..ImportOptions::default() };
+    let listed = stored(&empty(), plan(&empty(), rows(&["101,A. Berg", "102,Ben"]), &pbx));
+    let known = send_user(&listed, "101,Anna Berg", 0, None);
+    assert_eq!(person(&known, "101").name, "Anna Berg");
+
+    for (line, action) in [("101,A. Berg", "same"), ("110,A. Berg", "waits"), ("110,Anna Berg", "change")] {
+        assert_eq!(actions(&plan(&known, rows(&[line, "102,Ben"]), &pbx)), [action, "same"], "{line}");
+    }
+}
+
+#[test]
+fn a_log_in_under_another_mail_address_is_not_suggested_as_a_pair() {
+    let pbx = ImportOptions { source: RowSource::Pbx, ..ImportOptions::default() };
+    let listed = stored(&empty(), plan(&empty(), rows(&["103,Roth,ben"]), &pbx));
+    let doubled = send_user(&listed, ",Petra Roth,petra", 0, None);
+    let logs_in = Person { password_hash: "hash".into(), ..person(&doubled, "103") };
+    let is_suggested = |tenancy: &Tenancy| {
+        crate::unpaired_people(tenancy, &["lab.test".to_owned()]).people[0].suggestion.is_some()
+    };
+
+    assert!(is_suggested(&doubled));
+    assert!(!is_suggested(&applied(&doubled, Kind::SetPerson(logs_in))));
+}
