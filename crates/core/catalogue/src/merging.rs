@@ -66,10 +66,12 @@ impl Editor<'_> {
         for pair in pairs {
             let entry = self.address(&pair.entry)?;
             let person = self.address(&pair.person)?;
-            let merge = self.merge(entry.as_str(), person.as_str())?;
-            if has_number(&merge.moving) || has_left(&merge.staying) {
+            let sides = [self.movable(entry.as_str())?, self.movable(person.as_str())?];
+            // Before the merge's own checks, whose advice does not fit a successor.
+            if sides.iter().all(has_number) || sides.iter().any(|side| has_number(side) && has_left(side)) {
                 return Err(Conflict.because(reasons::bad_pair(&person, &entry), reasons::merge_on_page()));
             }
+            let merge = self.merge(entry.as_str(), person.as_str())?;
             for stored in [&merge.moving, &merge.staying] {
                 let address = &stored.address;
                 if !named.insert(address.clone()) {
@@ -182,6 +184,26 @@ mod tests {
 
         assert_eq!(refusal(&company(), "bob@lab.test"), Some(Conflict));
         assert_eq!(refusal(&applied(&company(), Kind::SetPerson(leaver)), CAROL), Some(Conflict));
+    }
+
+    #[test]
+    fn a_successor_of_a_deactivated_user_is_not_advised_to_delete_a_user() {
+        let of_scim = |address: &str| Person {
+            suppliers: vec![proto::v1::SupplierRecord {
+                supplier: crate::SCIM.into(),
+                user_name: address.into(),
+                ..Default::default()
+            }],
+            ..company().catalogue.person(address).unwrap()
+        };
+        let mut leaver = of_scim(ANNA);
+        leaver.account.get_or_insert_default().is_blocked = true;
+        let tenancy = applied(&applied(&company(), Kind::SetPerson(leaver)), Kind::SetPerson(of_scim(CAROL)));
+        let pair = PersonPair { person: CAROL.into(), entry: ANNA.into(), ..PersonPair::default() };
+
+        let refusal = editor(&tenancy).merge_pairs(&[pair]).err().unwrap().to_string();
+
+        assert!(refusal.contains("erase the leaver"), "{refusal}");
     }
 
     #[test]

@@ -358,7 +358,7 @@ clauses! {
         merge_two_users() = "the identity provider has a user for each of the two entries";
         delete_one_user() = "if they are really one person, delete one of these users there first";
         bad_pair(person, entry) = "{person} and {entry} are not a person without a number and an active number";
-        merge_on_page() = "erase a leaver first; the page of a person, and `vedette ctl people merge`, merge any two entries";
+        merge_on_page() = "to give a leaver's number to a successor, erase the leaver and import the phone system again; the page of a person, and `vedette ctl people merge`, merge any two entries";
         in_two_pairs(address) = "{address} is in two pairs";
         keep_one_pair() = "keep one of them";
         pair_changed(address) = "{address} is another person than in the list of pairs";
@@ -441,7 +441,7 @@ clauses! {
         pbx_lacks_context(context) = "the dialplan of the PBX lacks the context {context}; correct the setting";
         pbx_has_prefix(prefix, context) = "the PBX grants the right, and has the prefix {prefix} in {context}";
         pbx_lacks_prefix(prefix, context) = "the dialplan of the PBX lacks the prefix {prefix} in {context}; correct the setting";
-        pbx_dialplan_unknown() = "the PBX grants the right; without its module func_dialplan the dialplan cannot be tested";
+        pbx_dialplan_unknown() = "the PBX grants the right, but its dialplan is not tested; try a call, or load its module func_dialplan";
 
         // Flaws of a typed address
         write_instead(address) = "write {address}";

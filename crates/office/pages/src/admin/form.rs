@@ -179,8 +179,8 @@ impl Outcome {
         }
     }
 
-    pub fn checked(notice: &str, check: PbxCheck) -> Outcome {
-        Outcome::Show(Box::new(Form { pbx_check: Some(check), ..Form::noting(notice) }))
+    pub fn checked(form: Form, check: PbxCheck) -> Outcome {
+        Outcome::Show(Box::new(Form { pbx_check: Some(check), ..form }))
     }
 
     pub fn secret(notice: String, secret: String) -> Outcome {

@@ -213,7 +213,10 @@ impl Editor for PbxEditor {
             return Ok(Outcome::done(Done::Removed, PATH, &[("domain", &domain)]));
         }
         if fields.get("do") == "check" {
-            return Ok(Outcome::checked("", worded(service.pbxs.check(caller, &domain, None).await?)));
+            return Ok(Outcome::checked(
+                Form::default(),
+                worded(service.pbxs.check(caller, &domain, None).await?),
+            ));
         }
         let stored = stored(service.pbxs.list(caller, &domain).await?);
         let editable = Editable::of(visit, stored.as_ref());
@@ -291,9 +294,15 @@ impl ShownFinding {
 }
 
 fn saved(check: json::PbxCheck) -> Outcome {
-    let has_failed = check.findings.iter().any(|finding| finding.verdict == PbxVerdict::Fails);
-    let notice = if has_failed { t("admin-pbx-saved-but-fails") } else { t("admin-saved") };
-    Outcome::checked(&notice.to_string(), check)
+    let is_doubtful =
+        |finding: &json::PbxFinding| matches!(finding.verdict, PbxVerdict::Fails | PbxVerdict::Warning);
+    let mut form = Form::default();
+    if check.findings.iter().any(is_doubtful) {
+        form.warning = t("admin-pbx-saved-but-fails").to_string();
+    } else {
+        form.notice = t("admin-saved").to_string();
+    }
+    Outcome::checked(form, check)
 }
 
 /// Words the findings by the texts of the pages, also in English, because the words of the API name settings that no field shows.

@@ -25,7 +25,7 @@ pub(super) fn findings(ami: &AmiSettings, found: &AmiFeatures) -> Vec<CheckFindi
             reasons::pbx_lacks_context(&context),
         );
         let flaw = wrong_channel(calls, found).or_else(|| forbidden_slot(calls, found));
-        let outcome = flaw.filter(|_| of_context.0 == Works);
+        let outcome = flaw.filter(|_| found.has_context != Some(false));
         add("ami.calls", &originate, outcome.unwrap_or(of_context));
         if let Some(prefix) = &calls.pickup {
             add(
@@ -93,7 +93,7 @@ fn of_dialplan(exists: Option<bool>, present: Reason, absent: Reason) -> Outcome
     match exists {
         Some(true) => (Works, present),
         Some(false) => (Warning, absent),
-        None => (Works, reasons::pbx_dialplan_unknown()),
+        None => (Warning, reasons::pbx_dialplan_unknown()),
     }
 }
 
@@ -109,12 +109,25 @@ mod tests {
             let ami = json!({ "server": "a.test", "user": "u", "calls": { "context": "phones", "allowed": numbers } });
             let found = AmiFeatures {
                 allowed_actions: Some(vec!["Originate"]),
+                has_context: Some(true),
                 parking_slots: ["701".to_owned()].into(),
                 ..AmiFeatures::default()
             };
 
             assert_eq!(findings(&serde_json::from_value(ami).unwrap(), &found)[0].verdict, expected);
         }
+    }
+
+    #[test]
+    fn calls_into_a_dialplan_that_cannot_be_read_are_not_said_to_work() {
+        let ami =
+            json!({ "server": "a.test", "user": "u", "calls": { "context": "phones", "allowed": ["_1XX"] } });
+        let found = AmiFeatures { allowed_actions: Some(vec!["Originate"]), ..AmiFeatures::default() };
+
+        let finding = findings(&serde_json::from_value(ami).unwrap(), &found).remove(0);
+
+        assert_eq!(finding.verdict, Warning);
+        assert!(finding.text.to_string().contains("func_dialplan"), "{}", finding.text);
     }
 
     #[test]

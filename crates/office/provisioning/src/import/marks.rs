@@ -95,7 +95,7 @@ pub(super) fn list(
             && row.stored.is_none()
         {
             warnings.push(format!(
-                "line {}: the SIP password of {address} does not open the pages while this row waits",
+                "line {}: the SIP password of {address} does not open the pages until this line is decided",
                 row.line
             ));
         }

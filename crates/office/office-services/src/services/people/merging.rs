@@ -98,7 +98,7 @@ fn effects(MergePlan { moving, staying }: &MergePlan, person: &Person) -> Vec<St
             "Colleagues' rules and lists that name {former} then name {kept}; a colleague who allows one entry and blocks the other then allows the person. The entry keeps one id of each source."
         ),
         format!(
-            "{former} becomes free, and its history is deleted. A row with only that address would add it again. The sessions of both entries end."
+            "{former} becomes free, and its status, its note and its history are deleted. A row with only that address would add it again. The sessions of both entries end."
         ),
     ];
     if both(|entry| !entry.password_hash.is_empty()) || both(|entry| entry.identity.is_some()) {
