@@ -140,14 +140,19 @@ function fit() {
 }
 // In sixteenths of a rem, so that the reader's own size of letters counts.
 const [MIN_LETTERS, MAX_LETTERS] = [13, 20];
+// Whole notes matter more than large letters, so the wide columns are tried first.
+const COLUMNS = ["32em", "22em"];
 function fitColleagues() {
   const scrolled = scrollY;
   const isPhone = innerWidth <= 640;
   found.classList.toggle("is-whole", !isPhone);
   if (isPhone) return;
-  for (let size = MAX_LETTERS; size >= MIN_LETTERS; size--) {
-    found.style.setProperty("--letters", size / 16 + "rem");
-    if (root.scrollHeight <= root.clientHeight) return;
+  for (const column of COLUMNS) {
+    found.style.setProperty("--column", column);
+    for (let size = MAX_LETTERS; size >= MIN_LETTERS; size--) {
+      found.style.setProperty("--letters", size / 16 + "rem");
+      if (root.scrollHeight <= root.clientHeight) return;
+    }
   }
   // Columns that are higher than the window would make the reader scroll down and up for each of them.
   if (found.offsetHeight > innerHeight) {
