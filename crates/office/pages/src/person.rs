@@ -336,7 +336,7 @@ pub async fn set_status(pages: Shared, visitor: Visitor, body: Bytes) -> Answer 
     let who = user_of_form(&pages, caller, &fields)?;
     let change = async {
         if fields.has("note") && fields.get("status").is_empty() && fields.get("click").is_empty() {
-            return save_note(&pages, caller, &who, "", &fields).await.map(|()| "note");
+            return save_note(&pages, caller, &who, "", &fields).await;
         }
         let change = StatusChange::parse(&fields)?;
         // "Save" means the status that the page showed.

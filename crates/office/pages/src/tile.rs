@@ -2,6 +2,7 @@
 
 use placement::PresentityKey;
 use presence::call::CallPhase;
+use presence::queue_agent::QueueAgent;
 use presence::status::{Led, Status};
 use presence::time::Timestamp;
 use proto::v1;
@@ -186,7 +187,7 @@ impl WaitingCall {
 fn agent_in_words(agent: &v1::PresentAgent) -> String {
     let words = if !agent.is_paused {
         t("tile-agent").with("queues", agent.queues.join(", "))
-    } else if agent.reason.is_empty() {
+    } else if ["", QueueAgent::OWN_REASON].contains(&agent.reason.as_str()) {
         t("tile-agent-paused")
     } else {
         t("tile-agent-paused-for").with("reason", agent.reason.clone())
@@ -289,6 +290,15 @@ mod tests {
             ("custom", "", "Other status", ""),
         ] {
             assert_eq!(shown(status, note), (label.into(), own.into()), "{status} {note}");
+        }
+    }
+
+    #[test]
+    fn a_pause_shows_its_reason_unless_that_is_the_mark_of_do_not_disturb() {
+        for (reason, words) in [("Lunch", "Paused: Lunch"), (QueueAgent::OWN_REASON, "Paused")] {
+            let agent = v1::PresentAgent { is_paused: true, reason: reason.into(), ..Default::default() };
+
+            assert_eq!(agent_in_words(&agent), words);
         }
     }
 

@@ -24,6 +24,8 @@ const ELEMENT: &str = "agent";
 impl QueueAgent {
     /// The queues that are shown of one agent.
     pub const MAX_QUEUES: usize = 32;
+    /// The reason of a pause for do not disturb. The PBX keeps it, so each hub knows which pauses Vedette has set.
+    pub const OWN_REASON: &str = "Do not disturb (Vedette)";
 
     /// Reads the agent in a presence document.
     pub fn of(document: &[u8]) -> Option<QueueAgent> {

@@ -164,6 +164,40 @@ fn forty_people_show_notes_and_queues_on_a_laptop_without_scrolling_and_whole_on
 }
 
 #[test]
+fn forty_people_of_a_pbx_get_columns_that_are_wide_enough_for_a_sentence() {
+    let Some(mut site) = Site::with_people("reception") else { return };
+    let rows = (300..337).map(|number| format!("{number},Person {number}"));
+    let file = format!("extension,name\n{}", Vec::from_iter(rows).join("\n"));
+    site.call_api("POST", "/v1/people/import?domain=vedette.test", &json!(file));
+    site.log_in_at("/me");
+    site.open_full_tiles(LAPTOP, 40);
+
+    site.browser.evaluate(
+        "receive(JSON.stringify([...followed.values()].map((person) => \
+         ({ ...person, note: 'At the customer in Hamburg until Friday' }))))",
+    );
+
+    site.browser.take_picture("colleagues-40-wide");
+    assert_eq!(site.browser.evaluate("root.scrollHeight"), LAPTOP.1);
+    assert_eq!(site.unreadable_texts("[data-who^=\"3\"]", 11), json!([]));
+    site.ends();
+}
+
+#[test]
+fn reception_reads_that_the_note_of_a_program_hides_the_saved_note() {
+    let Some(mut site) = Site::with_people("reception") else { return };
+    site.server.ctl(&["publish", "bob@vedette.test", "away", "--note", "From a program"]);
+    site.log_in_at("/me");
+    site.browser.open("/reception/person?of=bob");
+
+    site.browser.fill("textbox", "Note", "Back at two");
+    site.browser.click("button", "Save only the note");
+
+    site.browser.waits_for("the note shows only later");
+    site.ends();
+}
+
+#[test]
 fn the_focused_tile_shows_a_cut_note_and_queue_in_full_and_no_tile_moves() {
     let note = "Bis Donnerstag auf der Messe in Hannover, Vertretung durch Frau Hohenlohe-Schillingsfürst";
     let agent = "Pausiert: Nachbearbeitung der Kundengespräche vom Vormittag";

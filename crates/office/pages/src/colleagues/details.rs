@@ -64,6 +64,7 @@ pub async fn page(pages: Shared, visitor: Visitor, headers: HeaderMap, query: Fi
     let done = match query.get("done") {
         "status" => t("colleagues-saved").to_string(),
         "note" => t("colleagues-note-saved").to_string(),
+        "note-hidden" => t("colleagues-note-hidden").to_string(),
         "quiet-ended" => t("colleagues-quiet-ended").to_string(),
         "call" => t("colleagues-calling").to_string(),
         "pickup" => t("colleagues-picking-up").to_string(),
@@ -174,7 +175,7 @@ pub async fn set_status(pages: Shared, visitor: Visitor, headers: HeaderMap, bod
         let caller = &visitor.caller;
         let former = meant(&pages, caller, &who, &fields).await?.status;
         if fields.get("do") == "note" {
-            return save_note(&pages, caller, &who, former, &fields).await.map(|()| "note");
+            return save_note(&pages, caller, &who, former, &fields).await;
         }
         let change = StatusChange::parse(&fields)?;
         change.apply(&pages, caller, &who).await?;

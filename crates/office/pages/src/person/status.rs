@@ -96,13 +96,14 @@ impl StatusChange {
 }
 
 /// Saves the note of a form, and leaves the status as it is. An empty note removes the note. `shown` is the name of the present status.
+/// Returns the name of the notice.
 pub async fn save_note(
     pages: &Pages,
     caller: &Caller,
     who: &PresentityKey,
     shown: &str,
     fields: &Fields,
-) -> ApiResult<()> {
+) -> ApiResult<&'static str> {
     let statuses = &pages.service.statuses;
     let note = fields.get("note").to_owned();
     let expires = api::gate::checks::lifetime(lifetime(fields, false)?)?;
@@ -129,7 +130,11 @@ pub async fn save_note(
     if !is_alone && sources.iter().any(|source| source.source == NOTE_SOURCE) {
         statuses.remove(caller, who, NOTE_SOURCE).await?;
     }
-    Ok(())
+    // The status of a phone or a program cannot be written here.
+    let has_note = |status| {
+        sources.iter().any(|source| source.status == shown && !own_note(status, &source.note).is_empty())
+    };
+    Ok(if is_alone && Status::parse(shown).is_some_and(has_note) { "note-hidden" } else { "note" })
 }
 
 /// Returns the seconds until the end that a form has; 0 without an end. The end of the present status counts only with `keeps_end`.

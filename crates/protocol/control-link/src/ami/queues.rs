@@ -38,8 +38,6 @@ struct Member {
     asked: Option<bool>,
 }
 
-/// The PBX keeps the reason, so each hub knows which pauses Vedette has set.
-const OWN_REASON: &str = "Do not disturb (Vedette)";
 const MAX_INTERFACE: usize = 160;
 /// The members of all queues, as a multiple of the most extensions.
 const MEMBERS_PER_NAME: usize = 4;
@@ -135,7 +133,7 @@ impl Queues {
             let needs_reason = std::mem::take(&mut member.has_lost_reason) && member.has_own_pause();
             match wanted {
                 Some(true) if !is_paused || needs_reason => {
-                    actions.push(action.with("Paused", "true").with("Reason", OWN_REASON))
+                    actions.push(action.with("Paused", "true").with("Reason", QueueAgent::OWN_REASON))
                 }
                 Some(false) if is_paused => actions.push(action.with("Paused", "false")),
                 _ => {}
@@ -151,7 +149,7 @@ impl Queues {
 
 impl Member {
     fn has_own_pause(&self) -> bool {
-        self.is_paused && self.reason == OWN_REASON
+        self.is_paused && self.reason == QueueAgent::OWN_REASON
     }
 }
 
