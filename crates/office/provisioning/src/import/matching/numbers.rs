@@ -145,13 +145,11 @@ impl Matcher<'_> {
         if !may_take && !row.answers.erases && (is_other || !has_number(holder)) {
             return Handover::Yields;
         }
-        // A work number may be that of a switchboard, so an answer does not take it from its owner.
-        let answer_takes = if row.has_work_number() { may_take } else { self.can_take(row, holder) };
-        self.ask(row, holder, relation, answer_takes)
+        self.ask(row, holder, relation)
     }
 
     fn relation(&self, row: &Row, holder: &Person) -> Relation {
-        if self.claims.contains(&holder.address) || row.shares_number(holder) {
+        if self.claims.contains(&holder.address) || row.is_scim() && row.has_other_id(holder) {
             return Relation::Others;
         }
         match row.matched.as_ref().and_then(|matched| self.holder(&matched.address)) {
@@ -182,14 +180,16 @@ impl Matcher<'_> {
     }
 
     /// Sets the question about the holder, and applies its answer if there is one.
-    fn ask(&self, row: &mut Row, holder: &Person, relation: Relation, may_take: bool) -> Handover {
+    fn ask(&self, row: &mut Row, holder: &Person, relation: Relation) -> Handover {
         let event = if relation == Relation::Others { Event::NumberInUse } else { Event::NewName };
         row.question = Some(Question::about(holder, event));
         let answers = row.answers;
         match event {
             Event::NewName if answers.is_same && row.matched.is_none() => Handover::IsHolder,
             Event::NewName if answers.is_same && !answers.erases => Handover::Takes(Fate::Merged),
-            _ if answers.is_different || answers.erases => self.after_answer(row, holder, may_take),
+            _ if answers.is_different || answers.erases => {
+                self.after_answer(row, holder, self.can_take(row, holder))
+            }
             // Colleagues share work numbers, so the user is stored, and only the number waits.
             Event::NumberInUse if row.has_work_number() => Handover::Yields,
             _ => Handover::Waits,
