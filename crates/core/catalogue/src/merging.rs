@@ -66,12 +66,15 @@ impl Editor<'_> {
         for pair in pairs {
             let entry = self.address(&pair.entry)?;
             let person = self.address(&pair.person)?;
-            let sides = [self.movable(entry.as_str())?, self.movable(person.as_str())?];
-            // Before the merge's own checks, whose advice does not fit a successor.
-            if sides.iter().all(has_number) || sides.iter().any(|side| has_number(side) && has_left(side)) {
-                return Err(Conflict.because(reasons::bad_pair(&person, &entry), reasons::merge_on_page()));
+            let bad_pair = || Conflict.because(reasons::bad_pair(&person, &entry), reasons::merge_on_page());
+            // Before the checks of a merge, whose advice does not fit a successor.
+            if has_left(&self.movable(entry.as_str())?) {
+                return Err(bad_pair());
             }
             let merge = self.merge(entry.as_str(), person.as_str())?;
+            if has_number(&merge.moving) || has_left(&merge.staying) {
+                return Err(bad_pair());
+            }
             for stored in [&merge.moving, &merge.staying] {
                 let address = &stored.address;
                 if !named.insert(address.clone()) {
