@@ -28,9 +28,20 @@ pub struct Args {
 }
 
 pub async fn run(client: &Client, args: Args, out: &mut Output<'_>) -> Result<(), Failure> {
-    let mut pairs: Vec<PersonPair> = Vec::new();
+    let pairs = if args.accept {
+        merge_suggested(client, args.yes).await?
+    } else if !args.pairs.is_empty() {
+        merge_typed(client, &args.pairs, args.yes).await?
+    } else {
+        return out.answer(&client.call(routes::PAIRS.at([])).await?, list);
+    };
+    out.answer(&PersonPairs { pairs }, |merged| format!("pairs merged: {}", merged.pairs.len()))
+}
+
+async fn merge_typed(client: &Client, texts: &[String], yes: bool) -> Result<Vec<PersonPair>, Failure> {
+    let mut pairs = Vec::new();
     let mut shown = String::new();
-    for typed in &args.pairs {
+    for typed in texts {
         let Some((person, entry)) = typed.rsplit_once('=') else {
             return Err(Failure::Usage(format!("{typed:?} is no pair: write it as anna.berg=101")));
         };
@@ -39,22 +50,35 @@ pub async fn run(client: &Client, args: Args, out: &mut Output<'_>) -> Result<()
         shown.push('\n');
         pairs.push(PersonPair { person, entry: entry.to_owned(), ..PersonPair::default() });
     }
-    if pairs.is_empty() {
+    merge(client, &pairs, &shown, yes).await?;
+    Ok(pairs)
+}
+
+async fn merge_suggested(client: &Client, yes: bool) -> Result<Vec<PersonPair>, Failure> {
+    let mut merged = Vec::new();
+    loop {
         let mut unpaired = client.call(routes::PAIRS.at([])).await?;
-        if !args.accept {
-            return out.answer(&unpaired, list);
-        }
+        // The list is limited, and begins with the suggestions.
+        let may_have_more = unpaired.people.len() < unpaired.people_count as usize
+            && unpaired.people.last().is_some_and(|row| row.suggestion.is_some());
         unpaired.people.retain(|row| row.suggestion.is_some());
-        pairs.extend(unpaired.people.iter().filter_map(UnpairedPerson::suggested_pair));
-        shown = people_table(&unpaired.people);
+        let pairs: Vec<_> = unpaired.people.iter().filter_map(UnpairedPerson::suggested_pair).collect();
+        merge(client, &pairs, &people_table(&unpaired.people), yes).await?;
+        merged.extend(pairs);
+        if !may_have_more {
+            return Ok(merged);
+        }
     }
-    if !args.yes && !pairs.is_empty() {
+}
+
+async fn merge(client: &Client, pairs: &[PersonPair], shown: &str, yes: bool) -> Result<(), Failure> {
+    if !yes && !pairs.is_empty() {
         terminal::confirm(&format!("{}\n\nMerge these pairs? This cannot be undone.", shown.trim_end()))?;
     }
     for part in pairs.chunks(MAX_PAIRS) {
         client.call(routes::MERGE_PAIRS.body(&PersonPairs { pairs: part.to_vec() })).await?;
     }
-    out.answer(&PersonPairs { pairs }, |merged| format!("pairs merged: {}", merged.pairs.len()))
+    Ok(())
 }
 
 fn list(unpaired: &UnpairedPeople) -> String {
@@ -81,11 +105,19 @@ fn list(unpaired: &UnpairedPeople) -> String {
 }
 
 fn people_table(people: &[UnpairedPerson]) -> String {
-    let mut table =
-        Table::new([("PERSON", Whole), ("NAME", Left), ("SUGGESTION", Whole), ("ITS NAME", Left)]);
+    let mut table = Table::new([
+        ("PERSON", Whole),
+        ("NAME", Left),
+        ("SUGGESTION", Whole),
+        ("ITS NAME", Left),
+        ("ITS MAIL ADDRESS", Whole),
+    ]);
     for UnpairedPerson { person, suggestion } in people {
         let entry = suggestion.clone().unwrap_or_default();
-        table.row([person.address.clone(), person.name.clone(), entry.address, entry.name].map(or_dash));
+        table.row(
+            [person.address.clone(), person.name.clone(), entry.address, entry.name, entry.email]
+                .map(or_dash),
+        );
     }
     table.render()
 }
