@@ -1,11 +1,12 @@
 //! Compares the id, the name, the mail address and the number of a row with those of a person.
 
 use catalogue::succession::{
-    SCIM, UNNAMED, has_id, is_desk, is_extension, is_name, is_name_of_person, is_other_name, name_hash,
-    name_words, scim_id,
+    SCIM, UNNAMED, has_id, has_role_or_login, is_desk, is_extension, is_name, is_name_of_person,
+    is_other_name, name_hash, name_words, scim_id,
 };
-use proto::v1::{Person, SupplierRecord};
+use proto::v1::{Person, SourceKind};
 
+use super::ownership::name_owner;
 use super::rows::Row;
 
 impl Row {
@@ -71,9 +72,16 @@ impl Row {
         if mail.is_empty() || person.email.is_empty() || mail == person.email {
             return false;
         }
-        let has_new_domain =
-            mail.split('@').next() == person.email.split('@').next() && self.has_same_name(person);
-        !has_new_domain && !person.confirmed_rows.contains(&placement::hash(mail.as_bytes()))
+        let has_new_domain = mail.split('@').next() == person.email.split('@').next();
+        let is_corrected = (has_new_domain || self.replaces_voicemail(person)) && self.has_same_name(person);
+        !is_corrected && !person.confirmed_rows.contains(&placement::hash(mail.as_bytes()))
+    }
+
+    /// Returns whether a provider sends the number of a person whose mail address is only that of the PBX's voicemail, and opens no log-in.
+    fn replaces_voicemail(&self, person: &Person) -> bool {
+        (self.kind, name_owner(person)) == (SourceKind::Provider, SourceKind::Pbx)
+            && self.address == person.address
+            && !has_role_or_login(person)
     }
 
     pub fn has_other_number(&self, person: &Person) -> bool {
@@ -82,17 +90,9 @@ impl Row {
             && catalogue::names(person).all(|name| name != self.address)
     }
 
-    /// Returns whether the row is a user of SCIM, and another user has its number or waits for it. Colleagues share that of a switchboard.
-    pub fn shares_number(&self, holder: &Person) -> bool {
-        let waiting = holder.waiting.as_ref().and_then(|row| row.record.as_ref());
-        // Only SCIM has user names.
-        let is_other_user =
-            |record: &SupplierRecord| !["", &self.record.user_name].contains(&&*record.user_name);
-        self.is_scim() && (self.has_other_id(holder) || waiting.is_some_and(is_other_user))
-    }
-
+    /// Returns whether a user of SCIM gives the number of another user as the work number, as colleagues do with a switchboard.
     pub fn shares_work_number(&self, holder: &Person) -> bool {
-        self.has_work_number() && self.shares_number(holder)
+        self.has_work_number() && self.has_other_id(holder)
     }
 
     /// Returns whether the row is a user of SCIM who can be stored without the number.
@@ -127,7 +127,7 @@ impl Row {
 
     /// Returns whether an earlier answer has given this row to the person.
     pub fn is_confirmed_as(&self, person: &Person) -> bool {
-        !person.confirmed_rows.is_empty() && person.confirmed_rows.contains(&self.fingerprint())
+        person.confirmed_rows.contains(&self.fingerprint())
     }
 
     /// Returns the value for `Person.confirmed_rows`.

@@ -83,9 +83,9 @@ impl Row {
         } else if person.is_missing && (editor.has_accounts || !person.is_supplied) {
             // The provider would never show an active user again whom a file has hidden.
             let undoes_hiding = self.kind == File && scim_id(person).is_some() && !is_blocked(person);
-            let may_show = self.owns_name(person) || self.answers.is_same || undoes_hiding;
+            let may_show = self.owns_name(person) || undoes_hiding;
             // SCIM also sends changes of leavers, so of a known user only the activation or an administrator's answer counts.
-            may_show && (self.record.resource_id == 0 || unblocks || self.answers.is_same)
+            self.answers.is_same || may_show && (self.record.resource_id == 0 || unblocks)
         } else {
             (unblocks || self.restores_user(person)) && is_blocked(person)
         }

@@ -18,7 +18,7 @@ use super::marks::{self, Mark};
 use super::ownership::{name_owner, name_rank, number_owner};
 use super::rows::{Fate, MatchedBy, Outcome, Row, repeated};
 use super::sentences::{self, label, source_name};
-use super::{ImportOptions, ImportPlan, MAX_WARNINGS, RowAction, RowSource, limited, why_skipped};
+use super::{ImportOptions, ImportPlan, RowAction, RowSource, limited, why_skipped};
 
 struct Recorder<'a> {
     editor: Editor<'a>,
@@ -529,10 +529,9 @@ impl Recorder<'_> {
                 plan.rows.iter().filter(|row| row.action == RowAction::Skipped.name() && row.waits == waits);
             rows.map(why_skipped).collect()
         };
-        let questions = skipped(true);
-        plan.repeated_questions = questions.iter().take(MAX_WARNINGS + 1).cloned().collect();
+        plan.repeated_questions = limited(skipped(true), "wait for a decision");
         let warnings = [
-            limited(questions, "wait for a decision"),
+            plan.repeated_questions.clone(),
             limited(skipped(false), "are skipped"),
             limited(renames, "give an address to another name"),
             limited(doubts, "have such warnings"),

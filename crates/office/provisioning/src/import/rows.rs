@@ -253,6 +253,11 @@ impl Row {
         self.stored.as_ref()?.row.question.as_ref()
     }
 
+    /// Returns whether a user of SCIM matches no person, and waits only because of the work number.
+    pub fn is_new_user_at_work_number(&self) -> bool {
+        self.has_work_number() && self.stored_question().is_some_and(|question| question.person == 0)
+    }
+
     /// Level 4 has not stored why a row waits, so such a row always needs an answer.
     pub fn is_of_level_4(&self) -> bool {
         self.stored.is_some() && self.stored_question().is_none()
@@ -431,6 +436,10 @@ fn add_decisions(rows: &mut [Row], options: &ImportOptions) -> Vec<String> {
             RowChoice::SamePerson => row.answers.is_same = true,
             RowChoice::DifferentPerson => row.answers.is_different = true,
             RowChoice::Successor => row.answers.erases = true,
+            // The provider would send the user again, and so repeat the question.
+            RowChoice::PassOver if row.is_new_user_at_work_number() => {
+                row.address.clone_from(&row.other_address)
+            }
             RowChoice::PassOver => row.outcome = Outcome::PassedOver,
             RowChoice::None => {}
         }

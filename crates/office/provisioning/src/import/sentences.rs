@@ -50,6 +50,9 @@ pub(super) fn question(row: &Row, name: &str, Question { person, event, holder }
     } else {
         format!("{story} They are two people. The answer \"different\" gives {name} the number.")
     };
+    if *event == Event::NewName && row.has_work_number() {
+        text += &format!(" If {number} is a switchboard, the answer \"skip\" stores {name} without it.");
+    }
     if !holder.is_empty() {
         text += &format!(" With either answer {holder} may lose {number}.");
     }

@@ -363,19 +363,17 @@ fn a_file_changes_a_department_only_if_the_provider_sends_none() {
 }
 
 #[test]
-fn colleagues_who_name_the_switchboard_of_the_pbx_are_stored_without_it() {
+fn a_skipped_work_number_stays_with_the_switchboard_and_its_user_is_stored() {
     let pbx = ImportOptions { source: RowSource::Pbx, ..ImportOptions::default() };
     let listed = stored(&empty(), plan(&empty(), rows(&["100,Switchboard"]), &pbx));
-    let answer = ImportOptions { source: RowSource::Waiting, ..decision("100", RowChoice::DifferentPerson) };
+    let waiting = send_user(&listed, "100,Eva", 0, None);
+    let answer = ImportOptions { source: RowSource::Waiting, ..decision("100", RowChoice::PassOver) };
+    assert_eq!(everybody(&waiting), ["100 Switchboard user"]);
 
-    let sent = ["100,Eva", "100,Gina", "100,Eva"]
-        .into_iter()
-        .fold(listed, |tenancy, line| send_user(&tenancy, line, 0, None));
-    assert_eq!(everybody(&sent), ["100 Switchboard user", "gina Gina user"]);
-
-    let answered = stored(&sent, plan(&sent, Vec::new(), &answer));
+    let answered = stored(&waiting, plan(&waiting, Vec::new(), &answer));
     let repeated = send_user(&answered, "100,Eva", person(&answered, "eva").id, None);
-    assert_eq!(everybody(&repeated), ["100 Switchboard user", "eva Eva user", "gina Gina user"]);
+
+    assert_eq!(everybody(&repeated), ["100 Switchboard user", "eva Eva user"]);
     assert_eq!(person(&repeated, "100").waiting, None);
 }
 
@@ -403,4 +401,16 @@ fn a_log_in_under_another_mail_address_is_not_suggested_as_a_pair() {
 
     assert!(is_suggested(&doubled));
     assert!(!is_suggested(&applied(&doubled, Kind::SetPerson(logs_in))));
+}
+
+#[test]
+fn a_user_with_the_name_and_the_number_replaces_the_address_of_the_voicemail_unless_a_role_is_at_stake() {
+    let pbx = ImportOptions { source: RowSource::Pbx, ..ImportOptions::default() };
+    let listed = stored(&empty(), plan(&empty(), rows(&["101,Anna Berg,u101"]), &pbx));
+    let mail_after = |tenancy: &Tenancy, line| person(&send_user(tenancy, line, 0, None), "101").email;
+    let voicemail = person(&listed, "101").email;
+
+    assert!(mail_after(&listed, "101,Anna Berg,anna").starts_with("anna@"));
+    assert_eq!(mail_after(&listed, ",Anna Berg,anna"), voicemail);
+    assert_eq!(mail_after(&administrator(&listed, "101"), "101,Anna Berg,anna"), voicemail);
 }
