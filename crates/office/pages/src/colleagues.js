@@ -106,13 +106,14 @@ function offerSeveral() {
 // The strip of waiting calls. A call keeps its element, and so its focus; a new call follows those of its kind, and parked calls stand first.
 const callItems = new Map();
 // Returns the waiting calls, oldest first. A caller who began to ring at several people at once makes one call to a group.
+// Unknown callers count as one too, or a call to a queue would push the tiles out of the window.
 function waitingCalls() {
   const legs = [...followed.values()].flatMap((person) => (person.waiting ?? []).map((call, place) =>
     ({ ...call, person, since: call.since || person.since, key: `${person.who} ${place} ${call.is_parked}` })));
   const waiting = [];
   for (const leg of legs.sort((one, other) => one.since - other.since)) {
     const isSame = (call) => !call.is_parked && call.caller === leg.caller && call.person !== leg.person && leg.since - call.since < 2_000;
-    const group = leg.caller && !leg.is_parked && waiting.find(isSame);
+    const group = !leg.is_parked && waiting.find(isSame);
     if (group) group.others++; else waiting.push({ ...leg, others: 0 });
   }
   return waiting;

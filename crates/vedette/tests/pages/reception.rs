@@ -262,6 +262,10 @@ fn the_strip_has_all_calls_in_view_and_a_call_to_a_group_once() {
     assert_eq!(site.browser.evaluate("calls.querySelector('a').dataset.status"), "parked");
     site.browser
         .waits_until("calls.scrollWidth <= calls.clientWidth && calls.scrollHeight <= calls.clientHeight");
+
+    site.browser.evaluate("for (const person of followed.values()) for (const call of person.waiting ?? []) call.caller = ''; showCalls()");
+
+    site.browser.shows(&["Ringing at 0 +12", "Parked on 13"]);
     site.ends();
 }
 
