@@ -9,6 +9,17 @@ use proto::v1::{Person, SourceKind};
 use super::ownership::name_owner;
 use super::rows::Row;
 
+/// What the name of a row is to a person.
+#[derive(PartialEq)]
+enum Name {
+    /// The row has no name, or the person has none or is a desk.
+    Missing,
+    Present,
+    /// A former name, or the spelling of another source.
+    Confirmed,
+    Other,
+}
+
 impl Row {
     /// Returns whether the row's source knows the person under another id. Entra uses an `externalId` again, so the id of SCIM is that of
     /// the resource.
@@ -40,20 +51,29 @@ impl Row {
         is_name(self.fields.name())
     }
 
-    /// Returns whether both have names, and the row has neither the present name nor an earlier name of the person.
     pub fn has_other_name(&self, person: &Person) -> bool {
-        let name = self.fields.name();
-        is_other_name(&person.name, name)
-            && !is_desk(person)
-            && !person.confirmed_rows.contains(&name_hash(name))
+        self.compare_name(person) == Name::Other
     }
 
     pub fn has_same_name(&self, person: &Person) -> bool {
-        self.has_name() && is_name(&person.name) && !is_desk(person) && !self.has_other_name(person)
+        matches!(self.compare_name(person), Name::Present | Name::Confirmed)
     }
 
     pub fn has_present_name(&self, person: &Person) -> bool {
-        self.has_same_name(person) && !is_other_name(&person.name, self.fields.name())
+        self.compare_name(person) == Name::Present
+    }
+
+    fn compare_name(&self, person: &Person) -> Name {
+        let name = self.fields.name();
+        if !is_name(name) || !is_name(&person.name) || is_desk(person) {
+            Name::Missing
+        } else if !is_other_name(&person.name, name) {
+            Name::Present
+        } else if person.confirmed_rows.contains(&name_hash(name)) {
+            Name::Confirmed
+        } else {
+            Name::Other
+        }
     }
 
     /// Returns whether the row has the person's number, and one name abbreviates the other, as a PBX does.

@@ -9,7 +9,7 @@ mod numbers;
 mod question;
 mod who;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use catalogue::succession::id_key;
 use catalogue::{Catalogue, Editor, Tenancy, covers, domain_of};
@@ -37,11 +37,9 @@ pub(super) fn settle(
     plan: &mut ImportPlan,
 ) -> Tenancy {
     let catalogue = &editor.tenancy.catalogue;
-    let mut matcher =
-        Matcher { editor, catalogue, options, domains: BTreeMap::new(), claims: Lines::default() };
-    for row in rows.iter() {
-        matcher.add_domain(&row.domain);
-    }
+    let names: BTreeSet<_> = rows.iter().map(|row| &row.domain).collect();
+    let domains = names.into_iter().map(|name| (name.clone(), covered_domains(editor, name))).collect();
+    let mut matcher = Matcher { editor, catalogue, options, domains, claims: Lines::default() };
     matcher.mark_shared_keys(rows);
     matcher.clean(rows, plan);
     matcher.find_people(rows);
@@ -50,16 +48,6 @@ pub(super) fn settle(
 }
 
 impl Matcher<'_> {
-    fn add_domain(&mut self, domain: &str) {
-        if !self.domains.contains_key(domain) {
-            let Editor { tenancy, rights, .. } = self.editor;
-            let mut domains =
-                tenancy.tenant_of(domain).map(|tenant| tenancy.domains_of(tenant)).unwrap_or_default();
-            domains.retain(|domain| covers(rights, domain));
-            self.domains.insert(domain.to_owned(), domains);
-        }
-    }
-
     /// An id or a mail address that two rows have identifies no person.
     fn mark_shared_keys(&self, rows: &mut [Row]) {
         let tenancy = self.editor.tenancy;
@@ -101,6 +89,13 @@ impl Matcher<'_> {
             self.domains_of(row).iter().any(|own| own == domain)
         }
     }
+}
+
+/// Returns the domains of a domain's tenant that the editor may change.
+fn covered_domains(Editor { tenancy, rights, .. }: Editor<'_>, domain: &str) -> Vec<String> {
+    let mut domains = tenancy.tenant_of(domain).map(|tenant| tenancy.domains_of(tenant)).unwrap_or_default();
+    domains.retain(|domain| covers(rights, domain));
+    domains
 }
 
 /// Returns for each row whether it is open, and another open row has the same key.

@@ -61,7 +61,7 @@ impl Row {
                 !has_number(person) || has_left(person) || number_owner(editor, person) == Provider;
             return self.kind == Provider && self.record.resource_id == 0 && is_short && may_replace;
         }
-        if self.is_account() || self.is_scim() {
+        if !self.is_of_export() {
             true
         } else if is_extension(&person.address) {
             // A column `address` may have towns, and a failed lookup of a spreadsheet gives 0.
@@ -70,6 +70,11 @@ impl Row {
             // The move would take the user name, and leave the number of the former desk.
             !(is_extension(&self.address) && person.addresses.iter().any(|alias| is_extension(alias)))
         }
+    }
+
+    /// Returns whether the row is of a file or a PBX, which may be outdated or have wrong columns.
+    pub fn is_of_export(&self) -> bool {
+        !self.is_account() && !self.is_scim()
     }
 
     /// Returns whether the row shows a hidden person again, or ends a block. A PBX lists a leaver for longer than a directory does, so only

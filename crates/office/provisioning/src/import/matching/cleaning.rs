@@ -29,8 +29,11 @@ impl Matcher<'_> {
         for (place, row) in rows.iter_mut().enumerate() {
             self.drop_foreign_voicemail(row, &all_words);
             row.has_ids_of_level_3 = has_ids_of_level_3;
-            self.choose_domain(row);
-            self.replace_reported_number(row);
+            let is_new_user = self.options.source == RowSource::Scim && row.record.resource_id == 0;
+            if is_new_user {
+                self.choose_domain(row);
+                self.replace_reported_number(row);
+            }
             if let Some(person) = self.set_guess(row) {
                 if row.outcome == Outcome::Open && is_guessed_by_id(row) && row.has_other_name(&person) {
                     renamed.insert(person.address, place);
@@ -106,10 +109,7 @@ impl Matcher<'_> {
 
     /// An extension of SCIM names no domain, and two sites may have the same extensions. The name of a new user shows the site.
     fn choose_domain(&self, row: &mut Row) {
-        if self.options.source != RowSource::Scim
-            || row.record.resource_id != 0
-            || !is_extension(&row.address)
-        {
+        if !is_extension(&row.address) {
             return;
         }
         let holders = self
@@ -125,15 +125,15 @@ impl Matcher<'_> {
     /// Two numbers of a new user of SCIM only find a stored person, and are no address: a public number, which colleagues may share,
     /// and the number of an inactive user, which a successor may have.
     fn replace_reported_number(&self, row: &mut Row) {
-        let is_new_user = self.options.source == RowSource::Scim && row.record.resource_id == 0;
-        let is_public = row.address.starts_with('+');
-        if !is_new_user || row.is_extension || !is_public && !row.fields.is_blocked() {
+        if row.is_extension {
             return;
         }
-        let person = if is_public {
+        let person = if row.address.starts_with('+') {
             self.with_direct_number(row)
-        } else {
+        } else if row.fields.is_blocked() {
             self.holder(&row.address).filter(|holder| row.agrees_by_name(holder))
+        } else {
+            return;
         };
         if let Some(person) = person {
             row.address = person.address;
@@ -228,8 +228,7 @@ impl Matcher<'_> {
         counts.retain(|_, count| *count >= MIN_TRUNK_ROWS);
         let trunks: BTreeMap<_, _> =
             counts.into_keys().map(|(trunk, domain)| (trunk, domain.to_owned())).collect();
-        for (place, row) in rows.iter().enumerate().filter(|(_, row)| !row.is_extension && !trunks.is_empty())
-        {
+        for (place, row) in rows.iter().enumerate().filter(|(_, row)| !row.is_extension) {
             let number = user_of(&row.address);
             // A number of another length may be that of the switchboard.
             let is_newcomer =

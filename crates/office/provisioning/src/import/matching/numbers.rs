@@ -68,14 +68,12 @@ impl Matcher<'_> {
             let had_person = row.stored_question().is_some_and(|question| question.person != 0);
             row.outcome = match row.denied.first() {
                 None if had_person => Outcome::Skipped(Skip::Outdated),
-                None if row.address.is_empty() => {
-                    Outcome::Skipped(row.namesake.as_ref().map_or(Skip::NoNumber, |_| Skip::Namesake))
-                }
-                Some(other) if row.address.is_empty() => {
+                _ if !row.address.is_empty() => Outcome::Adds,
+                None => Outcome::Skipped(row.namesake.as_ref().map_or(Skip::NoNumber, |_| Skip::Namesake)),
+                Some(other) => {
                     row.address = address_without_number(row.fields.name(), row.new_id, &other.address);
                     Outcome::Adds
                 }
-                _ => Outcome::Adds,
             };
             if !row.has_number()
                 && self.catalogue.person(&row.address).is_some_and(|owner| owner.address != row.address)

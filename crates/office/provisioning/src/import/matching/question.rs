@@ -47,9 +47,8 @@ impl Matcher<'_> {
 
     /// Returns whether a file or a PBX still lists a person who has left. Such a row changes nothing, and so needs no question.
     fn lists_leaver(&self, row: &Row, person: &Person, by: MatchedBy) -> bool {
-        let is_list = !row.is_account() && !row.is_scim();
         let is_leaver = person.is_missing || is_blocked(person) && by == MatchedBy::Name;
-        is_list && is_leaver && !row.brings_back(self.editor, person) && row.agrees_with(person)
+        row.is_of_export() && is_leaver && !row.brings_back(self.editor, person) && row.agrees_with(person)
     }
 
     /// Returns why a row may be another person than its match.
@@ -99,15 +98,13 @@ impl Matcher<'_> {
     /// An identity provider makes its ids itself, and the contract of billing binds an id to one person, who may marry. But a clerk may give
     /// a leaver's staff number to a newcomer, together with a mailbox such as `info@`, so any other id needs the name too.
     fn is_id_credible(&self, row: &Row, person: &Person) -> bool {
-        let keeps_account = row.is_account() && row.address == person.address;
-        if row.kind == SourceKind::Provider || keeps_account {
-            return true;
-        }
-        if !row.is_account() && self.is_access_at_stake(row, person) {
+        match row.kind {
+            SourceKind::Provider => true,
+            SourceKind::Accounts => row.address == person.address || !row.has_other_name(person),
             // A list may change the mail address first and the name later.
-            return !has_new_name_or_mail(row, person);
+            _ if self.is_access_at_stake(row, person) => !has_new_name_or_mail(row, person),
+            _ => !row.has_other_name(person),
         }
-        !row.has_other_name(person)
     }
 
     /// Returns whether a wrong match would give one person the role or the log-in of another. That also holds if the row brings the role,

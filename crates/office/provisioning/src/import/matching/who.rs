@@ -88,14 +88,14 @@ impl Matcher<'_> {
         let stays = self.options.is_by_address_only || self.options.has_no_account_list && person.is_supplied;
         let is_denied = row.denied.iter().any(|denied| denied.address == person.address);
         // In its list a stored row may have shared its mail address with the row of another person.
-        let is_expected = match row.stored_question().filter(|_| row.denied.is_empty()) {
+        let is_expected = match expected_person(row) {
             None => true,
             // Another source may have confirmed the row since. A shared mailbox would lead to a namesake, who had another row.
-            Some(question) if question.person == 0 => {
+            Some(0) => {
                 !row.has_other_name(person)
                     && (person.address == row.address || self.editor.tenancy.owns_mail(person))
             }
-            Some(question) => question.person == person.id,
+            Some(id) => id == person.id,
         };
         (person.address == row.address || !stays)
             && is_expected
@@ -178,12 +178,12 @@ impl Matcher<'_> {
             return Vec::new();
         }
         // A stored row lacks the other rows of its list, which have excluded the other namesakes.
-        let expected = row.stored_question().map(|question| question.person);
+        let expected = expected_person(row);
         people.retain(|person| {
             self.is_in_reach(row, person)
                 && self.is_free(row, person)
                 && !row.has_other_id(person)
-                && (expected.is_none_or(|id| id == person.id) || !row.denied.is_empty())
+                && expected.is_none_or(|id| id == person.id)
         });
         if row.address.is_empty() || !people.iter().all(has_left) {
             people.retain(|person| !has_left(person));
@@ -289,6 +289,11 @@ impl Matcher<'_> {
         }
         people.pop().filter(|_| people.is_empty())
     }
+}
+
+/// Returns the id of the person whom a stored row has matched in its list, or 0 for no person. An answer "different" ends that match.
+fn expected_person(row: &Row) -> Option<u64> {
+    row.stored_question().filter(|_| row.denied.is_empty()).map(|question| question.person)
 }
 
 /// Returns the active rows without a person, each with its place.
