@@ -3,8 +3,6 @@
 
 use std::ops::Range;
 
-use placement::PresentityKey;
-use presence_agent::auth::BillingDecision;
 use presence_agent::shard::Bound;
 
 use crate::coverage::Seen;
@@ -158,7 +156,7 @@ impl World {
     }
 
     /// Billing blocks all watchers and fails, while a group splits without one manager. That manager then gets a snapshot of the parent,
-    /// and its subscriptions return to it before billing does.
+    /// and its subscriptions return to it before billing does. The report names no account, or the other managers would end them.
     fn plan_missed_split(&mut self) {
         let Range { start, end } = self.faults;
         let node = self.any_member();
@@ -169,9 +167,7 @@ impl World {
         self.at(start + 4_000, move |world| {
             world.begin_fault(Fault::BillingDown, end);
             let watchers = world.billing.decisions.keys().filter(|account| account.starts_with("watcher"));
-            for account in Vec::from_iter(watchers.map(|account| PresentityKey::restored(account))) {
-                world.change_account(account, BillingDecision::Deny);
-            }
+            world.block_without_names(Vec::from_iter(watchers.cloned()));
             world.topology.changes.push_back(Change::Split);
         });
         // More entries than any log keeps.

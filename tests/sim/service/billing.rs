@@ -179,6 +179,17 @@ impl World {
         self.invalidate(&[self.naming(&[account])]);
     }
 
+    /// Blocks accounts, and reports only that any account may have changed.
+    pub fn block_without_names(&mut self, accounts: Vec<String>) {
+        self.trace(|| format!("billing blocks {accounts:?}"));
+        for account in accounts {
+            let decisions =
+                self.billing.decisions.get_mut(&account).expect("the workload has made the account");
+            decisions.push(self.now, BillingDecision::Deny);
+        }
+        self.invalidate(&[Invalidated::All]);
+    }
+
     pub fn move_hotline(&mut self, user: User) {
         self.seen.count(Seen::NumberMoved);
         self.trace(|| format!("billing gives {} to {}", Address::Hotline, Address::Main(user)));
