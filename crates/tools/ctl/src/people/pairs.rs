@@ -129,3 +129,46 @@ fn cards_table(cards: &[PersonCard]) -> String {
     }
     table.render()
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use axum::extract::State;
+    use axum::routing::get;
+    use axum::{Json, Router};
+
+    use super::*;
+
+    const MAX_LISTED: usize = 150;
+
+    #[tokio::test]
+    async fn accept_merges_the_suggestions_beyond_the_listed_ones() {
+        let suggestions = 2 * MAX_LISTED + 10;
+        let remaining = Arc::new(AtomicUsize::new(suggestions));
+        let routes = Router::new().route("/v1/pairs", get(listed).post(merged)).with_state(remaining.clone());
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let api = format!("http://{}", listener.local_addr().unwrap());
+        tokio::spawn(axum::serve(listener, routes).into_future());
+        let client = Client::new(&api).unwrap().with_token("secret".into());
+
+        let pairs = merge_suggested(&client, true).await.unwrap();
+
+        assert_eq!(pairs.len(), suggestions);
+        assert_eq!(remaining.load(Ordering::Relaxed), 0);
+    }
+
+    async fn listed(State(remaining): State<Arc<AtomicUsize>>) -> Json<UnpairedPeople> {
+        let count = remaining.load(Ordering::Relaxed);
+        let row =
+            || UnpairedPerson { person: PersonCard::default(), suggestion: Some(PersonCard::default()) };
+        let people = std::iter::repeat_with(row).take(count.min(MAX_LISTED)).collect();
+        Json(UnpairedPeople { people, people_count: count as u32, ..UnpairedPeople::default() })
+    }
+
+    async fn merged(State(remaining): State<Arc<AtomicUsize>>, sent: Json<PersonPairs>) -> Json<PersonPairs> {
+        remaining.fetch_sub(sent.pairs.len(), Ordering::Relaxed);
+        sent
+    }
+}
