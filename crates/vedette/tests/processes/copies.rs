@@ -61,6 +61,7 @@ impl Watched {
 }
 
 #[test]
+#[ignore = "long: .ci/full ignored"]
 fn phones_and_lists_continue_while_a_manager_takes_its_part_and_gives_it_back() {
     let mut cluster = Cluster::start_with_copies();
     let (mut watched, mut rounds) = (USERS.map(|name| Watched::begin(&cluster, name)), 0);
@@ -130,6 +131,7 @@ fn the_subscriptions_in_all_groups_follow_a_phone_that_registers_from_a_new_addr
 }
 
 #[test]
+#[ignore = "long: .ci/full ignored"]
 fn a_manager_without_all_groups_takes_a_whole_backup_and_its_folder_is_refused() {
     let mut cluster = Cluster::start_with_copies();
     let mut office = Office::fill(&mut cluster);
@@ -150,6 +152,7 @@ fn a_manager_without_all_groups_takes_a_whole_backup_and_its_folder_is_refused()
 }
 
 #[test]
+#[ignore = "long: .ci/full ignored"]
 fn the_api_serves_the_other_users_while_a_group_has_no_majority_and_the_group_gets_the_rules_that_it_missed()
 {
     let mut cluster = Cluster::start_with_copies();

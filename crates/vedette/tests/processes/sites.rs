@@ -6,6 +6,7 @@ use crate::cluster::Cluster;
 use crate::office::Office;
 
 #[test]
+#[ignore = "long: .ci/full ignored"]
 fn a_switchover_and_back_keeps_the_data_and_the_dialogs() {
     let mut cluster = Cluster::start_with_second_site(2);
     let mut office = Office::fill(&mut cluster);
