@@ -181,6 +181,7 @@ impl World {
 
     /// Blocks accounts, and reports only that any account may have changed.
     pub fn block_without_names(&mut self, accounts: Vec<String>) {
+        self.seen.count(Seen::AccountChanged);
         self.trace(|| format!("billing blocks {accounts:?}"));
         for account in accounts {
             let decisions =
