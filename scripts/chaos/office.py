@@ -38,7 +38,7 @@ class OfficeDay:
 
     def start(self, seconds: int) -> None:
         day = ["--target", f"{self.cluster.virtual_address}:5060", "--duration", str(seconds), "--patience", "60", "--leave", "--json"]
-        # After a move of the address only its credentials name the caller, until the phone registers again (docs/known-limits.md).
+        # After a move of the address only its credentials name the caller, until the phone registers again (crates/dispatcher/DESIGN.md).
         day.append("--call-credentials")
         with self.log.open("w") as log:
             self.process = subprocess.Popen([*self.command, *day], stdout=subprocess.PIPE, stderr=log, text=True)

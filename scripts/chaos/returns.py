@@ -274,7 +274,7 @@ def play(options: argparse.Namespace, cleanup: contextlib.ExitStack) -> list[str
     office = OfficeDay(cluster, options.load or cluster.binary.with_name("vedette-load"), options.users)
     if scenario is address:
         # The office's INVITEs have no credentials, so the next dispatcher lights no lamp for a caller until it has registered again
-        # (docs/known-limits.md). Those calls count as `missed_notifies`, and their lamps must be right in the end.
+        # (crates/dispatcher/DESIGN.md). Those calls count as `missed_notifies`, and their lamps must be right in the end.
         office.command += ["--register-every", "10"]
     cluster.start_all()
     until("the groups", partial(split_further, cluster))
