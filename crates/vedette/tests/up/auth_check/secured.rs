@@ -40,7 +40,8 @@ async fn a_server_with_tls_is_checked_with_the_given_ca_and_client_certificate()
         let own = party.folder.path();
         let files =
             ["--ca".into(), file(ca, "ca.crt"), "--cert".into(), file(own, "tls.crt"), "--key".into()];
-        [&[url.clone(), "--script".into(), SCRIPT.into()], &files[..], &[file(own, "tls.key")]].concat()
+        let common = [&url, "--script", SCRIPT, "--deadline-ms", "20000"].map(str::to_owned);
+        [&common[..], &files[..], &[file(own, "tls.key")]].concat()
     };
 
     let trusted = check(&words(party.folder.path())).await;
