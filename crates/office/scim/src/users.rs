@@ -220,7 +220,7 @@ impl Users {
             return Ok(planned.person);
         }
         let reason = format!("{}: {}", planned.address, planned.detail.trim_end_matches(['?', '.']));
-        let hint = "an administrator answers on the page People, or with `vedette ctl people questions`; then send the request again";
+        let hint = "an administrator answers on the page People, or with `vedette ctl people questions`; afterwards repeat the request only if the user lacks its change";
         Err(ApiError::conflict(reason, hint).into())
     }
 }
