@@ -110,3 +110,13 @@ impl ScimUser {
         format!("{name}@{domain}")
     }
 }
+
+pub(crate) fn is_inactive(record: &SupplierRecord) -> bool {
+    has_attribute(record, r#""active":false"#)
+}
+
+/// Searches the stored attributes for a quoted key, with or without its value. They are JSON, in which a text has its quotes escaped,
+/// and so cannot match.
+pub(crate) fn has_attribute(record: &SupplierRecord, json: &str) -> bool {
+    record.attributes.windows(json.len()).any(|part| part == json.as_bytes())
+}

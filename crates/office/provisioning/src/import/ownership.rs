@@ -7,6 +7,7 @@ use proto::v1::SourceKind::{Accounts, File, Pbx, Provider, Unknown};
 use proto::v1::{Person, SourceKind, SupplierRecord};
 
 use super::rows::Row;
+use crate::scim_users::has_attribute;
 
 impl Row {
     /// Returns whether the row may change the name and the mail address of a person.
@@ -125,9 +126,7 @@ pub(super) fn name_rank(kind: SourceKind) -> SourceKind {
     if kind == Accounts { File } else { kind }
 }
 
-/// Returns whether a record is of an identity provider that has departments. The attributes of SCIM are JSON, in which only a key can
-/// have this form, because a text has its quotes escaped.
+/// Returns whether a record is of an identity provider that has departments.
 fn has_department(record: &SupplierRecord) -> bool {
-    const KEY: &[u8] = br#""department":"#;
-    record.supplier == ENTRA || record.attributes.windows(KEY.len()).any(|part| part == KEY)
+    record.supplier == ENTRA || has_attribute(record, r#""department":"#)
 }

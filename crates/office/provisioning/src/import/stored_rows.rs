@@ -11,6 +11,7 @@ use proto::v1::{ImportRow, Person, PersonFields, StoredQuestion, SupplierRecord,
 
 use super::rows::{Outcome, Row, Wait, kind_of, supplier_of};
 use super::{ImportOptions, RowSource};
+use crate::scim_users::is_inactive;
 
 /// The waiting moves that one request of SCIM completes.
 const MAX_CHAIN: usize = 50;
@@ -122,7 +123,7 @@ fn restored(editor: Editor<'_>, keeper: Person) -> Option<Row> {
         department: given(&stored.department),
         email: given(&stored.email),
         billing_tenant: given(&keeper.billing_tenant),
-        is_blocked: question.unblocks.then_some(false),
+        is_blocked: is_inactive(&record).then_some(true).or(question.unblocks.then_some(false)),
         ..PersonFields::default()
     };
     Some(Row {

@@ -146,7 +146,8 @@ impl Matcher<'_> {
     ///
     /// `renamed` has the place of each row whose id is that of a person with another name, by the address of that person.
     fn drop_misplaced_ids(&self, rows: &mut [Row], renamed: &BTreeMap<String, usize>) -> Vec<String> {
-        if renamed.is_empty() || self.options.source == RowSource::Scim {
+        // The users of SCIM and the stored rows have no column in common.
+        if renamed.is_empty() || matches!(self.options.source, RowSource::Scim | RowSource::Waiting) {
             return Vec::new();
         }
         let mut misplaced = BTreeSet::new();

@@ -414,3 +414,44 @@ fn a_user_with_the_name_and_the_number_replaces_the_address_of_the_voicemail_unl
     assert_eq!(mail_after(&listed, ",Anna Berg,anna"), voicemail);
     assert_eq!(mail_after(&administrator(&listed, "101"), "101,Anna Berg,anna"), voicemail);
 }
+
+#[test]
+fn an_inactive_user_whose_row_has_waited_is_blocked_after_either_answer() {
+    let scim = ImportOptions { source: RowSource::Scim, ..ImportOptions::default() };
+    let listed = import(&empty(), &["104,Di Ebner"]);
+    let user = crate::ScimUser {
+        user_name: "di".into(),
+        name: Some("Di Ebner".into()),
+        email: Some("di@mail.test".into()),
+        is_active: Some(false),
+        attributes: br#"{"active":false,"userName":"di"}"#.into(),
+        ..Default::default()
+    };
+    let waiting = stored(&listed, plan(&listed, vec![user.creation("lab.test")], &scim));
+    assert!(person(&waiting, "104").waiting.is_some());
+
+    for (choice, blocked, people) in
+        [(RowChoice::SamePerson, "104", 1), (RowChoice::DifferentPerson, "di", 2)]
+    {
+        let answer = ImportOptions { source: RowSource::Waiting, ..decision("di", choice) };
+
+        let answered = stored(&waiting, importer(&waiting).plan(Vec::new(), &answer, || 9));
+
+        assert_eq!(everybody(&answered).len(), people, "{choice:?}");
+        assert!(is_blocked(&person(&answered, blocked)), "{choice:?}");
+    }
+}
+
+#[test]
+fn the_question_of_another_source_does_not_take_the_id_from_a_stored_row() {
+    let pbx = ImportOptions { source: RowSource::Pbx, ..ImportOptions::default() };
+    let listed = stored(&empty(), plan(&empty(), rows(&["102,B. Roth,voicemail"]), &pbx));
+    let asked = send_user(&listed, "102,Ben Roth,ben", 0, None);
+    let with_ben = import(&asked, &["ben,Ben Roth,ben,2"]);
+    let asked_twice = import(&with_ben, &["olga,Olga Paul,olga,2"]);
+    let answer = ImportOptions { source: RowSource::Waiting, ..decision("olga", RowChoice::DifferentPerson) };
+
+    let answered = stored(&asked_twice, importer(&asked_twice).plan(Vec::new(), &answer, || 9));
+
+    assert_eq!(everybody(&answered), ["102 B. Roth user", "ben Ben Roth user", "olga Olga Paul user"]);
+}
