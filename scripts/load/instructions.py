@@ -29,6 +29,8 @@ DOMAIN = "vedette.test"
 # For a minute after its start a manager checks each new subscription a second time.
 SETTLE_SECONDS = 65
 START_SECONDS = 180
+# A load lasts 20 s. A server that falls behind it gets retransmissions, and would need minutes to fail.
+LOAD_SECONDS = 90
 ALLOCATOR = re.compile(r"_*mi_")
 ALLOCATION = re.compile(r"mi_\w*(malloc|zalloc|calloc|realloc)")
 # The calling and the called function in callgrind's format. Only the first mention of a function has its name.
@@ -92,7 +94,10 @@ class Server:
 
     def generate(self, prefix: str, mode: str) -> subprocess.CompletedProcess[str]:
         options = ["--target", self.sip, "--domain", DOMAIN, "--prefix", prefix, "--password", "%u-pw", "--patience", "32", "--leave"]
-        return subprocess.run([self.load, *options, *mode.split()], capture_output=True, text=True, check=False)
+        try:
+            return subprocess.run([self.load, *options, *mode.split()], capture_output=True, text=True, check=False, timeout=LOAD_SECONDS)
+        except subprocess.TimeoutExpired:
+            sys.exit(f"under callgrind the server cannot keep up with `{mode}`; use a faster or quieter machine")
 
     def dump(self) -> Path:
         """Returns the profile since the last dump."""
