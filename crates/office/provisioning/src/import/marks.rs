@@ -43,7 +43,7 @@ pub(super) fn list(
             mark.displaced_at = options.now;
         }
     }
-    for (keeper, row) in stored_rows::changes(editor, rows, options) {
+    for (keeper, row) in stored_rows::changes(editor, rows, options, warnings) {
         marks.entry(keeper).or_default().waiting = Some(row);
     }
     for row in rows.iter().filter(|row| !(row.is_plain && row.describes())) {

@@ -31,11 +31,12 @@ pub(super) fn to_plan(editor: Editor<'_>, typed: &[ImportRow], options: &ImportO
     }
 }
 
-/// Returns what each keeper stores after the import, as far as that may change.
+/// Returns what each keeper stores after the import, as far as that may change. Warns of each question that finds no place.
 pub(super) fn changes(
     editor: Editor<'_>,
     rows: &[Row],
     options: &ImportOptions,
+    warnings: &mut Vec<String>,
 ) -> BTreeMap<String, Option<WaitingRow>> {
     let mut changes: BTreeMap<_, _> =
         withdrawn(editor, rows, options).into_iter().map(|keeper| (keeper, None)).collect();
@@ -56,6 +57,11 @@ pub(super) fn changes(
             [former, asked, Some(row.sent_address()), row.main()].into_iter().flatten().find(is_free)
         {
             changes.insert(keeper.to_owned(), Some(stored));
+        } else if let Some(asked) = asked {
+            warnings.push(format!(
+                "line {}: this question is not stored, because another one about {asked} is open; decide the line in this import, or import it again after that answer",
+                row.line
+            ));
         }
     }
     changes

@@ -129,6 +129,19 @@ fn the_row_of_another_supplier_does_not_replace_a_waiting_row() {
 }
 
 #[test]
+fn an_import_warns_of_a_question_that_is_not_stored_beside_an_open_one() {
+    let anna = import(&empty(), &["101,Anna,anna"]);
+    let asked = send_user(&anna, "101,Nina,nina", 0, None);
+    let warns = |tenancy: &Tenancy| {
+        let warnings = preview(tenancy, &["101,Zoe,zoe"]).warnings;
+        warnings.iter().any(|warning| warning.starts_with("line 2: this question is not stored"))
+    };
+
+    assert!(warns(&asked));
+    assert!(!warns(&anna));
+}
+
+#[test]
 fn a_move_by_a_file_gives_no_role_to_a_password_of_billing() {
     let tenancy = administrator(&import(&empty(), &["101,Anna,anna", "102,Ben,ben"]), "101");
 
