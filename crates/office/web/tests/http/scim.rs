@@ -81,6 +81,22 @@ async fn a_later_work_number_that_a_person_of_another_source_has_needs_a_decisio
 }
 
 #[tokio::test]
+async fn an_inactive_user_whose_row_has_waited_is_blocked_by_the_answer() {
+    let (_manager, api) = Api::with_setup(Setup::without_billing()).await;
+    let token = new_token(&api, "scim").await;
+    api.add_person("104", "Di Ebner").await;
+    let renamed = json!({ "userName": "104@example.com", "displayName": "Di Neu", "active": "False" });
+    assert_eq!(repeated(&api, &token, Method::POST, USERS, renamed).await.0, 409);
+
+    let answer = api.url("/v1/people/import?source=waiting&same=104@vedette.test");
+    let send = async || api.http.post(&answer).bearer_auth(TOKEN).send().await.unwrap();
+    until("the answer", async || !send().await.status().is_server_error()).await;
+
+    let (_, person) = repeated(&api, TOKEN, Method::GET, "/v1/people/104@vedette.test", Value::Null).await;
+    assert!(person["name"] == "Di Neu" && person["blocked"] == true, "{person}");
+}
+
+#[tokio::test]
 async fn a_new_user_and_a_file_at_once_add_a_person_once() {
     let (_manager, api) = Api::with_setup(Setup::without_billing()).await;
     let token = new_token(&api, "scim").await;
