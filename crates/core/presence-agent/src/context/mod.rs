@@ -13,6 +13,7 @@ mod tracing;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use presence::registration::RegisterRefused;
 use presence::time::Timestamp;
 use prost::Message as _;
@@ -129,9 +130,21 @@ impl Outbox {
     /// Proposes a command. `waiting` gets the result.
     pub fn propose(&mut self, waiting: Waiting, command: Kind) {
         let ticket = self.pending.add(waiting);
+        self.push(AgentOutput::Propose { ticket, command: self.encode(command) });
+    }
+
+    /// Proposes the command of a periodic check, unless an earlier check has proposed it and it has no outcome yet. Each check
+    /// finds the same fault until the command is applied, so its copies would make a slow log ever slower.
+    pub fn propose_repair(&mut self, command: Kind) {
+        let command = self.encode(command);
+        if let Some(ticket) = self.pending.add_repair(command.clone()) {
+            self.push(AgentOutput::Propose { ticket, command });
+        }
+    }
+
+    fn encode(&self, command: Kind) -> Bytes {
         let command = with_history(command, self.history_seconds);
-        let command = v1::Command { kind: Some(command) }.encode_to_vec().into();
-        self.push(AgentOutput::Propose { ticket, command });
+        v1::Command { kind: Some(command) }.encode_to_vec().into()
     }
 
     /// Proposes the change of a source or a document that a client asked for. The change is refused in the log after

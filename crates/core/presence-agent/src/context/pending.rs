@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use bytes::Bytes;
 use limits::Cache;
 use placement::{NodeId, PresentityKey};
 use presence::package::Package;
@@ -33,6 +34,8 @@ pub(crate) struct Pending {
     address_checks: usize,
     /// Client requests that wait for billing or the log, by idempotency key.
     copies: BTreeSet<(IdempotencyKey, Ticket)>,
+    /// The commands of all [`Waiting::Repair`].
+    repairs: BTreeSet<Bytes>,
     /// When the commands of requests were lost. They may still be committed.
     lost: Cache<IdempotencyKey, Instant>,
     /// When requests were passed to another group, which may commit them. Apart from `lost`, whose rare entries these would displace.
@@ -78,6 +81,8 @@ pub(crate) enum Waiting {
     Import(CallNumber),
     /// The result has no consequence.
     Nothing,
+    /// The encoded command of [`super::Outbox::propose_repair`].
+    Repair(Bytes),
     EndSubscription(SubscriptionId),
     RaiseEpoch(SubscriptionId),
     SetSubscriptionState(SubscriptionId),
@@ -209,6 +214,7 @@ impl Pending {
             rechecks: [0; 2],
             address_checks: 0,
             copies: BTreeSet::new(),
+            repairs: BTreeSet::new(),
             lost: Cache::new(max_lost),
             passed: Cache::new(max_lost),
         }
@@ -225,6 +231,11 @@ impl Pending {
         ticket
     }
 
+    /// Returns `None` if the same command has no outcome yet.
+    pub fn add_repair(&mut self, command: Bytes) -> Option<Ticket> {
+        self.repairs.insert(command.clone()).then(|| self.add(Waiting::Repair(command)))
+    }
+
     pub fn get(&self, ticket: Ticket) -> Option<&Waiting> {
         self.waiting.get(&ticket)
     }
@@ -236,6 +247,9 @@ impl Pending {
         }
         if let Some(client) = waiting.client_mut() {
             self.copies.remove(&(client.id.key, ticket));
+        }
+        if let Waiting::Repair(command) = &waiting {
+            self.repairs.remove(command);
         }
         Some(waiting)
     }

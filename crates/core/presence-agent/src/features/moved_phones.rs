@@ -25,7 +25,6 @@ use proto::v1::command::Kind;
 use sip::{FlowToken, Instant};
 
 use crate::context::Context;
-use crate::context::pending::Waiting;
 use crate::shard::{Shard, SubscriptionId, dispatcher_route, route_flow};
 
 #[derive(Clone, Debug)]
@@ -199,7 +198,7 @@ impl MovedPhones {
             moves.retain(|moved| cx.shard.would_move(&moved.command(&user)));
             for moved in moves.iter_mut().filter(|moved| leads && moved.propose_at <= now) {
                 moved.propose_at = now + ROUND;
-                cx.outbox.propose(Waiting::Nothing, Kind::MovePhone(moved.command(&user)));
+                cx.outbox.propose_repair(Kind::MovePhone(moved.command(&user)));
             }
             if moves.is_empty() {
                 self.moves.remove(&user);
@@ -230,6 +229,7 @@ mod tests {
 
     use super::*;
     use crate::agent::testing::{Manager, config, now};
+    use crate::context::AgentOutput;
     use crate::exchange::{FromRouter, ToRouter};
     use crate::values::Now;
 
@@ -298,6 +298,30 @@ mod tests {
         });
 
         assert_eq!(proposes, [false, false, false, true]);
+    }
+
+    #[test]
+    fn a_move_is_not_proposed_again_while_its_command_waits_for_a_slow_log() {
+        let mut manager = Manager::start(config(false), None);
+        assert_eq!(manager.request("SUBSCRIBE sip:bob@lab.test", &over(1), ""), 200);
+        let mut phones = MovedPhones::default();
+        let user = "bob@lab.test".into();
+        phones.add(v1::MovePhone { user, old_routes: vec![route(1)], route: route(2), ..Default::default() });
+        let mut proposal_at = |manager: &mut Manager, time| {
+            manager.with_context(|cx| {
+                cx.now.monotonic = Instant(time);
+                phones.tick(cx, true);
+                match cx.outbox.poll_output() {
+                    Some(AgentOutput::Propose { ticket, .. }) => Some(ticket),
+                    _ => None,
+                }
+            })
+        };
+        let ticket = proposal_at(&mut manager, 0).unwrap();
+
+        assert_eq!(proposal_at(&mut manager, 5_000), None);
+        manager.agent.handle_lost(ticket, now());
+        assert!(proposal_at(&mut manager, 6_000).is_some());
     }
 
     fn over(connection: u64) -> String {

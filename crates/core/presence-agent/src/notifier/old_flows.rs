@@ -16,7 +16,6 @@ use sip::{FlowToken, Instant};
 
 use super::{Notifier, with_due_position};
 use crate::context::Context;
-use crate::context::pending::Waiting;
 use crate::features::moved_phones::OLD_FLOW_CHECK;
 use crate::shard::{Dialog, SubscriptionId, route_flow};
 use crate::subscription_log::log_subscription;
@@ -150,7 +149,7 @@ impl Notifier {
                 subscriptions: ids.iter().map(|id| id.0).collect(),
             };
             if shard.would_move(&command) {
-                cx.outbox.propose(Waiting::Nothing, Kind::MovePhone(command));
+                cx.outbox.propose_repair(Kind::MovePhone(command));
             } else {
                 ids.into_iter().for_each(|id| self.old_flows.remove(id));
             }

@@ -11,7 +11,6 @@ use sip::Instant;
 use super::lookups::VouchLookups;
 use crate::api::UserVouches;
 use crate::context::Context;
-use crate::context::pending::Waiting;
 use crate::exchange::{CallNumber, CallResult};
 use crate::features::moved_phones::OLD_FLOW_CHECK;
 use crate::shard::{Shard, SubscriptionId, WatcherStatus};
@@ -112,7 +111,7 @@ impl VouchedSubscriptions {
                 // After "rejected" a desk phone would not subscribe again (RFC 6665 section 4.1.3).
                 let state = WatcherStatus::Deactivated.into();
                 let end = v1::SetSubscriptionState { id: id.0, epoch: subscription.epoch, state };
-                cx.outbox.propose(Waiting::Nothing, Kind::SetSubscriptionState(end));
+                cx.outbox.propose_repair(Kind::SetSubscriptionState(end));
             }
         }
     }
