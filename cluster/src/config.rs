@@ -231,7 +231,7 @@ pub struct NodeLimits {
     pub leaderless_wait: Duration,
     /// How long a command without an outcome is proposed again before it is `Lost`.
     pub give_up: Duration,
-    /// A command that is not committed after this time is proposed again.
+    /// A command is proposed again if neither it nor an older command of this node is committed for this time.
     pub repropose_after: Duration,
     /// Log entries between two snapshots; more if the state is large.
     pub snapshot_every: u64,

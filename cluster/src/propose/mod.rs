@@ -88,9 +88,10 @@ impl Proposals {
         if own.peek().is_none() {
             return;
         }
+        let now = Instant::now();
         let mut pending = self.pending.lock();
         for command in own {
-            pending.committed(command.ticket);
+            pending.committed(command.ticket, now);
         }
         self.metrics.proposals_open.set(pending.len() as f64);
     }

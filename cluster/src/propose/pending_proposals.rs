@@ -5,6 +5,9 @@
 //! after `leaderless_wait`. One that a leader may have accepted is given up after `give_up`, with an unknown outcome.
 //! At `capacity` commands, or at the limit of bytes, the next one is refused.
 //!
+//! A leader keeps the order of the commands. So while the oldest ones are being committed, the others only wait in its queue, and are not
+//! sent again. Their copies would lengthen that queue, and so cause further copies, also after the overload has ended.
+//!
 //! A value: time is an argument, and `forwarder` sends the commands.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -34,6 +37,8 @@ pub struct PendingProposals {
     places: HashMap<u64, Place>,
     waiting: BTreeSet<Place>,
     next: Place,
+    /// The last commit of the oldest command, or of the copy of an ended one.
+    advanced_at: Option<Instant>,
     /// Commands that are too large for an entry; they fail at the next tick.
     rejected: Vec<u64>,
 }
@@ -84,8 +89,19 @@ pub enum Uncommitted {
 
 impl PendingProposals {
     pub fn new(capacity: usize, max_bytes: usize, timeouts: ProposalTimeouts) -> PendingProposals {
-        let (open, places, waiting, rejected) = Default::default();
-        PendingProposals { timeouts, capacity, max_bytes, bytes: 0, open, places, waiting, next: 0, rejected }
+        let (bytes, open, places, waiting, next, advanced_at, rejected) = Default::default();
+        PendingProposals {
+            timeouts,
+            capacity,
+            max_bytes,
+            bytes,
+            open,
+            places,
+            waiting,
+            next,
+            advanced_at,
+            rejected,
+        }
     }
 
     pub fn propose(
@@ -172,7 +188,16 @@ impl PendingProposals {
     }
 
     /// Ends a committed command. Returns false if it had already ended.
-    pub fn committed(&mut self, ticket: u64) -> bool {
+    pub fn committed(&mut self, ticket: u64, now: Instant) -> bool {
+        let place = self.places.get(&ticket);
+        let has_overtaken = place.is_some_and(|place| self.open.range(..place).next().is_some());
+        if !has_overtaken {
+            self.advanced_at = Some(now);
+        }
+        self.remove(ticket)
+    }
+
+    fn remove(&mut self, ticket: u64) -> bool {
         match self.places.remove(&ticket) {
             Some(place) => {
                 self.waiting.remove(&place);
@@ -187,6 +212,8 @@ impl PendingProposals {
     pub fn tick(&mut self, now: Instant) -> Vec<Uncommitted> {
         let timeouts = self.timeouts;
         let soonest = timeouts.soonest();
+        let is_overdue = |since| now.saturating_duration_since(since) >= timeouts.repropose_after;
+        let is_stalled = self.advanced_at.is_none_or(is_overdue);
         let mut ended: Vec<Uncommitted> =
             self.rejected.drain(..).map(|ticket| Uncommitted::Failed { ticket }).collect();
         for (&place, open) in &self.open {
@@ -199,13 +226,13 @@ impl PendingProposals {
                 ended.push(Uncommitted::Lost { ticket });
             } else if !open.exposed && age >= timeouts.leaderless_wait {
                 ended.push(Uncommitted::Failed { ticket });
-            } else if now.saturating_duration_since(open.taken_at) >= timeouts.repropose_after {
+            } else if is_stalled && is_overdue(open.taken_at) {
                 self.waiting.insert(place);
             }
         }
         for fate in &ended {
             let (Uncommitted::Failed { ticket } | Uncommitted::Lost { ticket }) = *fate;
-            self.committed(ticket);
+            self.remove(ticket);
         }
         ended
     }
@@ -279,7 +306,7 @@ mod tests {
         pending.propose(1, Bytes::new(), Urgency::Immediate, now).unwrap();
 
         assert_eq!(pending.propose(2, Bytes::new(), Urgency::Immediate, now), Err(QueueFull));
-        pending.committed(1);
+        pending.committed(1, now);
         assert_eq!(pending.propose(2, Bytes::new(), Urgency::Immediate, now), Ok(()));
     }
 
@@ -293,7 +320,7 @@ mod tests {
 
         assert_eq!(propose(&mut pending, 1, 1_001), Ok(()));
         assert_eq!(propose(&mut pending, 2, 1), Err(QueueFull));
-        pending.committed(1);
+        pending.committed(1, now);
         assert_eq!(
             [700, 300, 1].map(|len| propose(&mut pending, len as u64, len)),
             [Ok(()), Ok(()), Err(QueueFull)]
@@ -327,7 +354,7 @@ mod tests {
     fn the_next_leader_gets_all_open_commands_in_the_same_order() {
         let (mut pending, now) = pending(&[1, 2, 3]);
         pending.take(2, 1_000, now);
-        pending.committed(1);
+        pending.committed(1, now);
         pending.leader_changed();
 
         assert_eq!(tickets(&pending.take(10, 1_000, now)), [2, 3]);
@@ -342,6 +369,22 @@ mod tests {
         assert!(!pending.has_waiting());
         pending.tick(now + Duration::from_secs(2));
         assert!(pending.has_waiting());
+    }
+
+    #[test]
+    fn a_command_behind_older_ones_is_proposed_again_only_when_these_no_longer_advance() {
+        let (mut pending, now) = pending(&[1, 2, 3]);
+        let after = |seconds| now + Duration::from_secs(seconds);
+        pending.take(10, 1_000, now);
+
+        pending.committed(1, after(1));
+        pending.tick(after(2));
+        assert!(!pending.has_waiting());
+        // The later command shows nothing about the one that it has overtaken.
+        pending.committed(3, after(2));
+        pending.tick(after(3));
+
+        assert_eq!(tickets(&pending.take(10, 1_000, after(3))), [2]);
     }
 
     #[test]
@@ -361,7 +404,7 @@ mod tests {
 
         assert_eq!(pending.next_tick(now), Some(overdue_at));
         assert_eq!(pending.next_tick(overdue_at), Some(overdue_at + TICK));
-        pending.committed(1);
+        pending.committed(1, now);
         assert_eq!(pending.next_tick(overdue_at), None);
     }
 
@@ -370,8 +413,8 @@ mod tests {
         let (mut pending, now) = pending(&[1]);
         let batch = pending.take(10, 1_000, now);
 
-        assert!(pending.committed(1));
-        assert!(!pending.committed(1));
+        assert!(pending.committed(1, now));
+        assert!(!pending.committed(1, now));
         pending.refused(&batch);
         pending.unanswered(&batch);
         assert!(!pending.has_waiting());
