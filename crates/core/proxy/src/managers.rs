@@ -4,7 +4,8 @@
 //! known leader, the managers are ranked by the presentity. Either way the requests of one presentity stay in order. All other requests are
 //! ranked by
 //! Call-ID, so a dialog stays at the manager that owns it. The ranking covers all members, whatever their health: a manager that is
-//! down is skipped, and gets its requests again when it returns.
+//! down is skipped, and gets its requests again when it returns. A manager with a backlog comes after the others: it answers each ping,
+//! but so late that every request would go to a second manager, and be processed twice.
 //!
 //! If the managers hold different groups, the replicas of the request's group come first, and for PUBLISH and REGISTER its planned leader. Any
 //! other manager passes the request on to a replica.
@@ -25,6 +26,7 @@ pub struct Managers {
     members: Vec<Member>,
     /// Leads all groups, according to its last answer to a ping.
     leader: Option<ManagerId>,
+    backlogged: Order,
     placement: Option<Placement>,
 }
 
@@ -49,6 +51,7 @@ impl Managers {
         let managers: Vec<_> = managers.into_iter().take(ManagerId::MAX).collect();
         let is_member = |manager| managers.iter().any(|(_, member)| *member == manager);
         self.members.retain(|member| is_member(member.manager));
+        self.backlogged.retain(|manager| is_member(*manager));
         for (_, manager) in &managers {
             if self.members.iter().all(|member| member.manager != *manager) {
                 self.members.push(Member {
@@ -68,13 +71,16 @@ impl Managers {
     /// Returns all managers in the order in which a request tries them.
     pub fn order(&self, request: &Message) -> Order {
         let mut order = self.ranking.order(request);
+        // The sorts are stable, so the managers keep their ranking and a dialog stays at one of them.
+        order.sort_by_key(|manager| self.backlogged.contains(manager));
         let replicas = self.replicas_for(request).unwrap_or_default();
         if !replicas.is_empty() {
-            // The sort is stable, so the replicas keep their ranking and a dialog stays at one of them.
             order.sort_by_key(|manager| !replicas.contains(manager));
         }
         let first = match request.method() {
-            Method::Publish | Method::Register => replicas.first().copied().or(self.leader),
+            Method::Publish | Method::Register => {
+                replicas.first().copied().or(self.leader).filter(|leader| !self.backlogged.contains(leader))
+            }
             _ => self.subscriber(request),
         };
         if let Some(first) = order.iter().position(|manager| Some(*manager) == first) {
@@ -118,6 +124,11 @@ impl Managers {
             self.leader = None;
         }
         self.set(manager, |liveness| liveness.last_answer = Some((now, pong != Pong::Declines)));
+    }
+
+    pub fn set_backlog(&mut self, manager: ManagerId, has_backlog: bool) {
+        self.backlogged.retain(|other| *other != manager);
+        self.backlogged.extend(has_backlog.then_some(manager));
     }
 
     /// Returns the managers that have become live since the last call.
@@ -313,6 +324,24 @@ mod tests {
         assert_eq!(managers.order(&subscribe), dialog);
         managers.answered(leader, Pong::Serves, Instant(2));
         assert_eq!(managers.order(&publish), ranked);
+    }
+
+    #[test]
+    fn a_manager_with_a_backlog_comes_last_until_it_has_caught_up_although_it_leads() {
+        for method in ["PUBLISH", "SUBSCRIBE"] {
+            let mut managers = connected();
+            let request = request(method, "sip:bob@lab.test", "call-1");
+            let mut usual = managers.order(&request);
+            managers.answered(usual[0], Pong::Leads, Instant(1));
+
+            managers.set_backlog(usual[0], true);
+            let with_backlog = managers.order(&request);
+            managers.set_backlog(usual[0], false);
+
+            assert_eq!(managers.order(&request), usual);
+            usual.rotate_left(1);
+            assert_eq!(with_backlog, usual);
+        }
     }
 
     #[test]

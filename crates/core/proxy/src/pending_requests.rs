@@ -9,7 +9,7 @@
 //! while the last one is replaced, a request waits for the first that does; after [`ProxyTimings::max_wait_for_manager`] the sender gets 503.
 //!
 //! A manager sends 100 while a request waits for its turn at billing. The request then stays with that manager, because the others would
-//! wait in the same queue.
+//! wait in the same queue. For the same reason it stays while the responses to other requests take as long ([`response_time`]).
 //!
 //! The rule outlasts the pending request: its key is kept while its sender may retransmit it ([`answered`]).
 //!
@@ -32,12 +32,14 @@ use crate::settings::{ProxyLimits, ProxyTimings};
 mod answered;
 mod burst_queue;
 mod pending_request;
+mod response_time;
 
 use answered::Answered;
 pub use burst_queue::{BurstMethod, BurstRequest};
 use burst_queue::{BurstQueue, TurnEnd};
 use pending_request::PendingRequest;
 pub use pending_request::Relayed;
+use response_time::ResponseTime;
 
 /// The requests that wait for a manager, each with its timer.
 pub struct PendingRequests {
@@ -47,6 +49,7 @@ pub struct PendingRequests {
     timings: ProxyTimings,
     entries: BTreeMap<Key, PendingRequest>,
     queue: BurstQueue,
+    response_time: ResponseTime,
     /// The requests that got another final response than 503, or none. A retransmission of such a request never gets 503.
     answered: Answered,
     /// The requests that got 503. A retransmission of such a request gets 503 again (RFC 3261 section 17.2.2).
@@ -98,6 +101,7 @@ impl PendingRequests {
             timings: ProxyTimings { manager_timeout, pause, ..*timings },
             entries: BTreeMap::new(),
             queue: BurstQueue::default(),
+            response_time: ResponseTime::default(),
             answered: Answered::new(limits.answered, timings.give_up),
             refused: Answered::new(limits.answered, timings.give_up),
             bytes: 0,
@@ -225,6 +229,15 @@ impl PendingRequests {
         true
     }
 
+    /// Records how long a manager has taken for its final response. Call it before [`Self::answered`].
+    pub fn time_response(&mut self, key: Key, manager: ManagerId, now: Instant) {
+        let Some(entry) = self.entries.get(&key) else { return };
+        // The queue at billing delays no other kind of request.
+        if entry.first_manager == Some(manager) && !entry.has_waited_for_billing {
+            self.response_time.record(now - entry.tried_since, now);
+        }
+    }
+
     /// Removes a request that got its final response. Returns whether it was pending.
     pub fn answered(&mut self, key: Key, now: Instant) -> bool {
         self.answered.add(key, now);
@@ -328,11 +341,17 @@ impl PendingRequests {
             let is_refused = self.entries.get(&key).is_some_and(PendingRequest::is_refused);
             self.queue.end_turn(key, if is_refused { TurnEnd::Refused } else { TurnEnd::TimedOut });
             match self.entries.get_mut(&key) {
-                Some(entry) if entry.gives_up_at(&self.timings) > now => {
+                Some(entry) if entry.gives_up_at(&self.timings) <= now => self.give_up(key, now),
+                Some(entry)
+                    if !entry.is_waiting() && self.response_time.is_usual(now - entry.tried_since, now) =>
+                {
+                    self.set_timer(key, self.timings.manager_timeout, now)
+                }
+                Some(entry) => {
                     entry.begin_round();
                     self.advance(key, healths, now);
                 }
-                _ => self.give_up(key, now),
+                None => {}
             }
         }
     }
@@ -419,12 +438,17 @@ impl PendingRequests {
                 None => return self.refuse(key, now),
             },
         };
+        self.set_timer(key, wait, now);
+        debug_assert!(self.entries.len() <= self.widest_window.0, "the pending requests have a limit");
+        debug_assert!(self.bytes <= self.widest_window.1, "their bytes have a limit");
+    }
+
+    fn set_timer(&mut self, key: Key, wait: Duration, now: Instant) {
+        let Some(entry) = self.entries.get_mut(&key) else { return };
         self.timers.remove(&(entry.due, key));
         let gives_up_at = entry.gives_up_at(&self.timings).max(now);
         entry.due = (now + wait).min(gives_up_at);
         self.timers.insert((entry.due, key));
-        debug_assert!(self.entries.len() <= self.widest_window.0, "the pending requests have a limit");
-        debug_assert!(self.bytes <= self.widest_window.1, "their bytes have a limit");
     }
 
     fn refuse(&mut self, key: Key, now: Instant) {

@@ -5,6 +5,7 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use sip::control::FlowReport;
@@ -33,8 +34,8 @@ mod control;
 /// The caller
 ///
 /// 1. sets the managers with [`Proxy::set_managers`] and the servers of the upstream with [`Proxy::set_servers_of`], and reports the
-///    connections and pings of managers with [`Proxy::manager_connected`], [`Proxy::manager_disconnected`] and
-///    [`Proxy::manager_answered`];
+///    connections and pings of managers with [`Proxy::manager_connected`], [`Proxy::manager_disconnected`],
+///    [`Proxy::set_ping_delay`] and [`Proxy::manager_answered`];
 /// 2. passes in each message: [`Proxy::handle_phone_message`], [`Proxy::handle_manager_request`],
 ///    [`Proxy::handle_manager_response`];
 /// 3. calls [`Proxy::handle_timeout`] at the time that [`Proxy::poll_timeout`] returns; with an upstream also every 500 ms, to
@@ -128,6 +129,11 @@ impl Proxy {
     /// Records a new connection to a manager. The manager gets no request before it has answered a ping.
     pub fn manager_connected(&mut self, manager: ManagerId) {
         self.presence.managers.connected(manager);
+    }
+
+    /// Records how long a ping has waited for its answer. The requests to that manager wait as long, because they share its connection.
+    pub fn set_ping_delay(&mut self, manager: ManagerId, delay: Duration) {
+        self.presence.managers.set_backlog(manager, delay >= self.presence.settings.timings.live);
     }
 
     /// Records the answer of a manager to a ping. A manager that begins to serve gets the requests that wait. The signs of
@@ -288,6 +294,7 @@ impl Proxy {
         }
         let cx = &mut Context { presence: &mut self.presence, now, network };
         if let Some(key) = cx.presence.own_request_key(response) {
+            cx.presence.time_response(key, status, from, now);
             return match (status, from) {
                 (503, Some(manager)) => self.manager_refused(response, key, manager, now, network),
                 _ => self.pbxs.own_request_answered(key, response, cx),
@@ -297,6 +304,7 @@ impl Proxy {
             Ok(back) => back,
             Err(reason) => return network.note(ProxyEvent::Dropped(reason)),
         };
+        cx.presence.time_response(back.key, status, from, now);
         if self.pbxs.takes_manager_response(back, response, cx) {
             return;
         }

@@ -32,6 +32,8 @@ const PADDING: usize = 1_500;
 /// After this number of unanswered pings, the next ones report the number. One ping may be in flight when a manager restarts, and
 /// reporting it would delay the use of the next connection.
 const MIN_UNANSWERED: u32 = 2;
+/// The number of a ping is also its CSeq, which has 31 bits (RFC 3261 section 8.1.1.5).
+const MAX_SEQUENCE: u32 = 0x7fff_ffff;
 
 /// Connects and serves until the manager leaves or `closing` is cancelled.
 pub async fn run(link: Arc<Link>, receiver: Arc<Receiver>, closing: CancellationToken) {
@@ -149,8 +151,8 @@ async fn exchange(link: Arc<Link>, stream: tls::Stream, receiver: Arc<Receiver>,
     let take = |message: Message| {
         // Any message counts, because the answer to a ping may wait behind many NOTIFYs.
         link.unanswered_pings.store(0, Ordering::Relaxed);
-        if is_pong(&message) {
-            handle_pong(&link, &message, &receiver);
+        if let Some(sequence) = answered_ping(&message) {
+            handle_pong(&link, &message, sequence, &receiver);
         } else {
             receiver.receive_from_manager(&message, Some(link.id), source, &outbox);
         }
@@ -164,7 +166,7 @@ fn disconnected(link: &Link, receiver: &Receiver) {
     receiver.manager_disconnected(link.id);
 }
 
-fn handle_pong(link: &Link, answer: &Message, receiver: &Receiver) {
+fn handle_pong(link: &Link, answer: &Message, sequence: u32, receiver: &Receiver) {
     // A provisional response lists the dispatchers, and says nothing about the manager.
     if answer.status() == Some(100) {
         let list =
@@ -184,6 +186,9 @@ fn handle_pong(link: &Link, answer: &Message, receiver: &Receiver) {
     if answer.extension(LIMITS_WRONG_PASSWORDS).is_some() {
         receiver.proxy.lock().limit_wrong_passwords_by_default();
     }
+    let newer_pings =
+        link.pings.load(Ordering::Relaxed).wrapping_sub(sequence).wrapping_sub(1) & MAX_SEQUENCE;
+    receiver.proxy.lock().set_ping_delay(link.id, receiver.config.timings.ping.saturating_mul(newer_pings));
     receiver.manager_answered(link.id, pong);
 }
 
@@ -204,7 +209,7 @@ async fn ping(link: &Link, address: SocketAddr, receiver: &Receiver, outbox: &Ou
 }
 
 fn ping_request(link: &Link, manager: SocketAddr, receiver: &Receiver) -> Bytes {
-    let sequence = link.pings.fetch_add(1, Ordering::Relaxed) & 0x7fff_ffff;
+    let sequence = link.pings.fetch_add(1, Ordering::Relaxed) & MAX_SEQUENCE;
     let via =
         [receiver.local.inner_via(), &branch::ping(sequence), ";padding=", &"x".repeat(PADDING)].concat();
     let ping = RequestOrigin { via, number: sequence.into() }.ping(
@@ -235,8 +240,10 @@ fn ping_request(link: &Link, manager: SocketAddr, receiver: &Receiver) -> Bytes 
     edit.finish()
 }
 
-fn is_pong(message: &Message) -> bool {
-    message.status().is_some()
-        && message.method() == Method::Options
-        && message.branch().and_then(branch::ping_sequence).is_some()
+/// Returns the number of the ping if the message is the response to one.
+fn answered_ping(message: &Message) -> Option<u32> {
+    if message.is_request() || message.method() != Method::Options {
+        return None;
+    }
+    branch::ping_sequence(message.branch()?)
 }

@@ -31,6 +31,8 @@ pub(super) struct PendingRequest {
     pub arrived_at: Instant,
     /// The arrival, or the end of the wait for a turn.
     pub tried_since: Instant,
+    /// The manager that got the first copy.
+    pub first_manager: Option<ManagerId>,
     order: Order,
     /// Position in `order` of the manager that has the request; `None` while it waits.
     at: Option<usize>,
@@ -83,6 +85,7 @@ impl PendingRequest {
             has_waited_for_billing: false,
             arrived_at: now,
             tried_since: now,
+            first_manager: None,
             order,
             at: None,
             tried: Positions::default(),
@@ -272,6 +275,7 @@ impl PendingRequest {
             self.request = branch::attempted_again(&self.request, self.key);
             self.refused = Positions::default();
         }
+        self.first_manager.get_or_insert(self.order[position]);
         self.at = Some(position);
         self.refused_since = None;
         self.tried.insert(position);

@@ -33,6 +33,29 @@ fn after_a_second_without_response_the_next_manager_gets_the_request() {
 }
 
 #[test]
+fn a_request_stays_with_its_manager_while_first_managers_answer_as_slowly() {
+    for (responder, is_still_answering, expected) in
+        [(3, true, &[][..]), (1, true, &[ManagerId(1)]), (3, false, &[ManagerId(1)])]
+    {
+        let mut pending = pending();
+        (10..18).for_each(|number| admit(&mut pending, Key(number), &all(Live), START));
+        let sent_at = START + 2 * SECOND;
+        admit(&mut pending, KEY, &all(Live), sent_at);
+        sent(&mut pending);
+
+        let answered_at = if is_still_answering { sent_at + HALF } else { sent_at };
+        for key in (10..18).map(Key) {
+            pending.time_response(key, ManagerId(responder), answered_at);
+            pending.answered(key, answered_at);
+        }
+        pending.handle_timeout(&all(Live), sent_at + SECOND);
+
+        assert_eq!(sent(&mut pending), expected, "manager {responder}, {is_still_answering}");
+        assert_eq!(pending.poll_timeout(), Some(sent_at + 2 * SECOND));
+    }
+}
+
+#[test]
 fn a_request_in_a_local_dialog_stays_with_a_slow_or_drained_manager() {
     for health in [Live, Doubtful, Down] {
         let (mut pending, healths) = (pending(), seen([Live, Live, health]));

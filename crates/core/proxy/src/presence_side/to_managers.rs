@@ -97,6 +97,13 @@ impl PresenceSide {
         }
     }
 
+    /// Measures the managers by a response. Only a 2xx counts, because a challenge or a 503 has not waited for the log.
+    pub fn time_response(&mut self, key: Key, status: u16, from: Option<ManagerId>, now: Instant) {
+        if let (200..300, Some(manager)) = (status, from) {
+            self.pending.time_response(key, manager, now);
+        }
+    }
+
     /// Answers 503 to a request that goes to no manager, unless an earlier copy of it may be stored.
     pub fn refuse_unadmitted(
         &mut self,
