@@ -226,7 +226,8 @@ impl Driver {
             if stop_at.is_some_and(|at| is_done() || done_at >= at) {
                 return Ok(self.end());
             }
-            self.agent.set_input_delay(self.input_delay.update(self.inputs.len(), done_at));
+            let input_delay = self.input_delay.update(self.inputs.len(), self.inputs.max_capacity(), done_at);
+            self.agent.set_input_delay(input_delay);
             worked += done_at - woken_at;
             if worked >= TURN {
                 worked = Duration::ZERO;

@@ -1,6 +1,10 @@
 //! Measures how long the inputs of a driver wait in their queue.
 //!
 //! A timestamp in each input would cost a reading of the clock for each message. So one input at a time is timed: the last one in the queue.
+//!
+//! Behind a full queue, inputs also wait in the sockets and at the dispatchers, which hold several times as many. That wait cannot be seen
+//! here, so the timing goes on for as long as the queue is crowded. With the shorter time, answered NOTIFYs would be retransmitted, and the
+//! responses to these copies would keep the queue full.
 
 use std::time::Duration;
 
@@ -22,14 +26,16 @@ impl InputDelay {
         self.unhandled = self.unhandled.saturating_sub(1);
     }
 
-    /// Takes the length of the queue, and returns the present delay.
-    pub fn update(&mut self, waiting: usize, now: Instant) -> Duration {
+    /// Takes the length and the limit of the queue, and returns the present delay.
+    pub fn update(&mut self, waiting: usize, limit: usize, now: Instant) -> Duration {
         if waiting == 0 {
             *self = InputDelay::default();
             return Duration::ZERO;
         }
         let waited = self.timed_since.map_or(Duration::ZERO, |since| now - since);
-        if self.unhandled == 0 {
+        // The readers refill the queue only between the turns of the driver, so it is seldom seen full.
+        let is_crowded = self.timed_since.is_some() && waiting > limit / 2;
+        if self.unhandled == 0 && !is_crowded {
             *self = InputDelay { timed_since: Some(now), unhandled: waiting, last_wait: waited };
         }
         waited.max(self.last_wait)
@@ -42,20 +48,33 @@ mod tests {
 
     #[test]
     fn the_delay_is_the_time_that_the_driver_needs_for_the_queue() {
-        let start = Instant::now();
-        let mut delay = InputDelay::default();
-        // The driver handles an input each millisecond, and new inputs keep the queue at its length.
-        let mut after_a_queue_of = |waiting, times: std::ops::Range<u64>| {
-            let delays = times.map(|millis| {
-                delay.count_handled();
-                delay.update(waiting, start + Duration::from_millis(millis))
-            });
-            delays.fold(0, |_, delay| delay.as_millis())
-        };
+        let mut after_a_queue_of = driver();
 
         assert_eq!(after_a_queue_of(2_000, 0..701), 700);
         assert_eq!(after_a_queue_of(2_000, 701..9_000), 2_000);
         assert_eq!(after_a_queue_of(10, 9_000..12_000), 10);
         assert_eq!(after_a_queue_of(0, 12_000..12_001), 0);
+    }
+
+    #[test]
+    fn the_delay_grows_for_as_long_as_inputs_may_wait_behind_the_queue() {
+        let mut after_a_queue_of = driver();
+
+        assert_eq!(after_a_queue_of(4_000, 0..20_001), 20_000);
+        assert_eq!(after_a_queue_of(10, 20_001..20_100), 10);
+    }
+
+    /// Returns a driver that handles an input in each of the given milliseconds, while new inputs keep the queue at the given length. It
+    /// returns its last delay.
+    fn driver() -> impl FnMut(usize, std::ops::Range<u64>) -> u128 {
+        let start = Instant::now();
+        let mut delay = InputDelay::default();
+        move |waiting, times| {
+            let delays = times.map(|millis| {
+                delay.count_handled();
+                delay.update(waiting, 4_096, start + Duration::from_millis(millis))
+            });
+            delays.fold(0, |_, delay| delay.as_millis())
+        }
     }
 }
