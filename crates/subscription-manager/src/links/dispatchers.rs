@@ -233,6 +233,11 @@ impl Links {
 
     fn enqueue(&self, table: &mut Table, link: LinkId, bytes: Bytes) {
         let Some(open) = table.queues.get(&link) else { return counter!(LINK_DROPPED).increment(1) };
+        // The connection has broken, and its reader still waits for room in the queue of a group.
+        if open.queue.is_closed() {
+            counter!(LINK_DROPPED).increment(1);
+            return self.remove(table, link);
+        }
         let length = bytes.len();
         let waiting = open.waiting.fetch_add(length, Ordering::Relaxed);
         if waiting + length > self.0.limits.link_bytes || open.queue.try_send(bytes).is_err() {
