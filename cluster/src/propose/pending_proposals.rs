@@ -37,7 +37,7 @@ pub struct PendingProposals {
     places: HashMap<u64, Place>,
     waiting: BTreeSet<Place>,
     next: Place,
-    /// The last commit of the oldest command, or of the copy of an ended one.
+    /// When the oldest command, or the copy of an ended command, was last committed. Both show that the leader's queue advances.
     advanced_at: Option<Instant>,
     /// Commands that are too large for an entry; they fail at the next tick.
     rejected: Vec<u64>,

@@ -231,7 +231,7 @@ impl Pending {
         ticket
     }
 
-    /// Returns `None` if the same command has no outcome yet.
+    /// Adds a [`Waiting::Repair`], unless the same command has no outcome yet.
     pub fn add_repair(&mut self, command: Bytes) -> Option<Ticket> {
         self.repairs.insert(command.clone()).then(|| self.add(Waiting::Repair(command)))
     }

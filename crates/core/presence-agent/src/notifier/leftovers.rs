@@ -6,9 +6,13 @@
 
 use std::time::Duration;
 
+use proto::v1;
+use proto::v1::command::Kind;
+
 use super::{Notifier, with_due_position};
 use crate::context::Context;
 use crate::shard::{SubscriptionId, WatcherStatus};
+use crate::subscription_log::log_subscription;
 
 /// The time for the answer, from the sending of the NOTIFY. It allows for one retransmission (Timer E), and ends before the new SUBSCRIBE has waited too long.
 const CHECK: Duration = Duration::from_millis(600);
@@ -32,8 +36,12 @@ impl Notifier {
         };
         let ended: Vec<_> = self.leftovers.iter().copied().filter(is_leftover).collect();
         for id in ended {
+            let Some(subscription) = cx.shard.subscription(id) else { continue };
             let cause = "the phone does not answer, and has subscribed to the same key again";
-            self.propose_subscription_state(cx, id, WatcherStatus::Deactivated, cause);
+            log_subscription!(Some(subscription), cause, "Ending the subscription");
+            let state = WatcherStatus::Deactivated.into();
+            let end = v1::SetSubscriptionState { id: id.0, epoch: subscription.epoch, state };
+            cx.outbox.propose_repair(Kind::SetSubscriptionState(end));
         }
     }
 }
