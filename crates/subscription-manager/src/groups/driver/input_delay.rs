@@ -8,6 +8,8 @@
 
 use std::time::Duration;
 
+use placement::timeouts;
+use sip::transaction::TRANSACTION_LIFETIME;
 use tokio::time::Instant;
 
 /// Call [`Self::count_handled`] for each input, and [`Self::update`] in each turn of the driver.
@@ -20,6 +22,10 @@ pub struct InputDelay {
     /// The wait of the input that was timed before.
     last_wait: Duration,
 }
+
+/// Without a limit, the NOTIFYs to phones that are gone would never end, and would take all transactions. It leaves each NOTIFY time for
+/// retransmissions after the delay has ended.
+const MAX_DELAY: Duration = timeouts::below(Duration::from_secs(16), TRANSACTION_LIFETIME);
 
 impl InputDelay {
     pub fn count_handled(&mut self) {
@@ -38,7 +44,7 @@ impl InputDelay {
         if self.unhandled == 0 && !is_crowded {
             *self = InputDelay { timed_since: Some(now), unhandled: waiting, last_wait: waited };
         }
-        waited.max(self.last_wait)
+        waited.max(self.last_wait).min(MAX_DELAY)
     }
 }
 
@@ -57,11 +63,12 @@ mod tests {
     }
 
     #[test]
-    fn the_delay_grows_for_as_long_as_inputs_may_wait_behind_the_queue() {
+    fn the_delay_grows_to_its_limit_while_inputs_may_wait_behind_the_queue() {
         let mut after_a_queue_of = driver();
 
-        assert_eq!(after_a_queue_of(4_000, 0..20_001), 20_000);
-        assert_eq!(after_a_queue_of(10, 20_001..20_100), 10);
+        assert_eq!(after_a_queue_of(4_000, 0..10_001), 10_000);
+        assert_eq!(after_a_queue_of(4_000, 10_001..60_000), MAX_DELAY.as_millis());
+        assert_eq!(after_a_queue_of(10, 60_000..60_100), 10);
     }
 
     /// Returns a driver that handles an input in each of the given milliseconds, while new inputs keep the queue at the given length. It
