@@ -1,11 +1,10 @@
 //! The managers: their ranking for each request, and their health.
 //!
 //! PUBLISH and REGISTER go to the leader first, which need not send their commands to another manager. With several groups, or without a
-//! known leader, the managers are ranked by the presentity. Either way the requests of one presentity stay in order. All other requests are
-//! ranked by
-//! Call-ID, so a dialog stays at the manager that owns it. The ranking covers all members, whatever their health: a manager that is
-//! down is skipped, and gets its requests again when it returns. A manager with a backlog comes after the others: it answers each ping,
-//! but so late that every request would go to a second manager, and be processed twice.
+//! known leader, the managers are ranked by the presentity. Either way the requests of one presentity stay in order, until a manager is passed
+//! over. All other requests are ranked by Call-ID, so a dialog stays at the manager that owns it. The ranking covers all members, whatever
+//! their health: a manager that is down is skipped, and gets its requests again when it returns. A manager with a backlog comes after the
+//! other replicas: it answers each ping, but so late that every request would go to a second manager, and be processed twice.
 //!
 //! If the managers hold different groups, the replicas of the request's group come first, and for PUBLISH and REGISTER its planned leader. Any
 //! other manager passes the request on to a replica.

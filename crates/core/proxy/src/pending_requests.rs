@@ -9,7 +9,8 @@
 //! while the last one is replaced, a request waits for the first that does; after [`ProxyTimings::max_wait_for_manager`] the sender gets 503.
 //!
 //! A manager sends 100 while a request waits for its turn at billing. The request then stays with that manager, because the others would
-//! wait in the same queue. For the same reason it stays while the responses to other requests take as long ([`response_time`]).
+//! wait in the same queue. For the same reason it stays with a live manager while the responses to other requests take as long
+//! ([`response_time`]).
 //!
 //! The rule outlasts the pending request: its key is kept while its sender may retransmit it ([`answered`]).
 //!
@@ -343,7 +344,8 @@ impl PendingRequests {
             match self.entries.get_mut(&key) {
                 Some(entry) if entry.gives_up_at(&self.timings) <= now => self.give_up(key, now),
                 Some(entry)
-                    if !entry.is_waiting() && self.response_time.is_usual(now - entry.tried_since, now) =>
+                    if entry.is_at_live_manager(healths)
+                        && self.response_time.is_usual(now - entry.tried_since, now) =>
                 {
                     self.set_timer(key, self.timings.manager_timeout, now)
                 }

@@ -131,7 +131,7 @@ impl Proxy {
         self.presence.managers.connected(manager);
     }
 
-    /// Records how long a ping has waited for its answer. The requests to that manager wait as long, because they share its connection.
+    /// Records how long a ping has waited for its answer. Requests share the connection of the ping, and the queue of one group.
     pub fn set_ping_delay(&mut self, manager: ManagerId, delay: Duration) {
         self.presence.managers.set_backlog(manager, delay >= self.presence.settings.timings.live);
     }

@@ -239,6 +239,10 @@ impl PendingRequest {
         self.at.is_none()
     }
 
+    pub fn is_at_live_manager(&self, healths: &ManagerHealths) -> bool {
+        self.at.is_some_and(|at| healths.of(self.order[at]) == ManagerHealth::Live)
+    }
+
     /// Returns whether this manager has a copy without a response.
     pub fn awaits(&self, manager: ManagerId) -> bool {
         self.position(manager).is_some_and(|position| self.silent.holds(position))

@@ -1,6 +1,6 @@
 //! How long the managers take for a request at present, smoothed like the round trip of TCP (RFC 6298).
 //!
-//! A request goes to the next manager after a second, because its manager may have failed. But if the log is slow, all managers are.
+//! A request goes to the next manager after a second, because its manager may have failed. But if the log is slow, all managers are slow.
 //! Each copy then becomes a further command, and the copies keep the log slow after the overload has ended.
 
 use std::time::Duration;
@@ -27,7 +27,7 @@ impl ResponseTime {
         self.recorded_at = now;
     }
 
-    /// Returns whether a request of this age is probably still in line.
+    /// Returns whether a request of this age probably still waits in a queue.
     pub fn is_usual(&self, age: Duration, now: Instant) -> bool {
         age < 2 * self.at(now)
     }

@@ -33,26 +33,40 @@ fn after_a_second_without_response_the_next_manager_gets_the_request() {
 }
 
 #[test]
-fn a_request_stays_with_its_manager_while_first_managers_answer_as_slowly() {
-    for (responder, is_still_answering, expected) in
-        [(3, true, &[][..]), (1, true, &[ManagerId(1)]), (3, false, &[ManagerId(1)])]
-    {
-        let mut pending = pending();
-        (10..18).for_each(|number| admit(&mut pending, Key(number), &all(Live), START));
-        let sent_at = START + 2 * SECOND;
-        admit(&mut pending, KEY, &all(Live), sent_at);
-        sent(&mut pending);
+fn a_request_stays_with_its_manager_while_other_requests_take_as_long() {
+    assert_eq!(sent_beside_slow_responses(ManagerId(3), HALF, Live), []);
+}
 
-        let answered_at = if is_still_answering { sent_at + HALF } else { sent_at };
-        for key in (10..18).map(Key) {
-            pending.time_response(key, ManagerId(responder), answered_at);
-            pending.answered(key, answered_at);
-        }
-        pending.handle_timeout(&all(Live), sent_at + SECOND);
-
-        assert_eq!(sent(&mut pending), expected, "manager {responder}, {is_still_answering}");
-        assert_eq!(pending.poll_timeout(), Some(sent_at + 2 * SECOND));
+#[test]
+fn slow_responses_keep_no_request_at_a_manager_that_hangs_or_declines() {
+    for health in [Doubtful, Down] {
+        assert_eq!(sent_beside_slow_responses(ManagerId(3), HALF, health), [ManagerId(1)]);
     }
+}
+
+#[test]
+fn slow_responses_count_only_from_first_managers_and_only_for_a_second() {
+    assert_eq!(sent_beside_slow_responses(ManagerId(1), HALF, Live), [ManagerId(1)]);
+    assert_eq!(sent_beside_slow_responses(ManagerId(3), Duration::ZERO, Live), [ManagerId(1)]);
+}
+
+/// Returns the managers that get a copy after a request has waited a second at manager 3, which then has this health. `responder` has
+/// answered older requests to manager 3 when the request was `age` old.
+fn sent_beside_slow_responses(responder: ManagerId, age: Duration, health: ManagerHealth) -> Vec<ManagerId> {
+    let mut pending = pending();
+    (10..18).for_each(|number| admit(&mut pending, Key(number), &all(Live), START));
+    let sent_at = START + 2 * SECOND;
+    admit(&mut pending, KEY, &all(Live), sent_at);
+    sent(&mut pending);
+
+    for key in (10..18).map(Key) {
+        pending.time_response(key, responder, sent_at + age);
+        pending.answered(key, sent_at + age);
+    }
+    pending.handle_timeout(&seen([Live, Live, health]), sent_at + SECOND);
+
+    assert_eq!(pending.poll_timeout(), Some(sent_at + 2 * SECOND));
+    sent(&mut pending)
 }
 
 #[test]
