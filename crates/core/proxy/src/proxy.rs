@@ -71,6 +71,11 @@ impl Proxy {
         now: Instant,
         network: &mut dyn Network,
     ) {
+        // Drop the retransmission of a queued request first. The limits of its source would otherwise refuse a request that is stored
+        // later, and every manager would get its sign of life again.
+        if message.is_request() && self.presence.is_queued(message, from) {
+            return;
+        }
         self.presence.record_datagram(from, now);
         if message.is_request() {
             self.presence.record_sign_of_life(from, now);
@@ -236,10 +241,6 @@ impl Proxy {
     }
 
     fn phone_request(&mut self, request: &Message, from: &Flow, now: Instant, network: &mut dyn Network) {
-        // This comes before the limits of the source, which would refuse a request that is stored later.
-        if self.presence.is_queued(request, from) {
-            return;
-        }
         let admission = self.presence.check_rate(from, now);
         if !self.presence.enforce(request, from, admission, Excess::Requests, network) {
             return;

@@ -19,6 +19,20 @@ fn a_request_is_reported_as_authenticated_only_with_its_2xx() {
 }
 
 #[test]
+fn the_retransmission_of_a_request_that_waits_for_its_turn_is_no_further_sign() {
+    let (mut proxy, mut sent) = serving_proxy();
+    let subscribe = |key: usize| parse(SUBSCRIBE.replace("bKphone", &format!("bKkey{key}")));
+    for key in 0..100 {
+        proxy.handle_phone_message(&subscribe(key), &phone(), at(0), &mut sent);
+    }
+    assert_eq!(signs(&mut proxy, at(0)), [FlowSign::Heard]);
+
+    proxy.handle_phone_message(&subscribe(99), &phone(), at(0), &mut sent);
+
+    assert_eq!(signs(&mut proxy, at(0)), []);
+}
+
+#[test]
 fn a_flow_gets_one_small_probe_in_a_second_and_only_its_own_answer_counts_once() {
     let (mut proxy, mut sent) = serving_proxy();
     for _ in 0..3 {
