@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use catalogue::domain_of;
 use placement::{GroupId, PresentityKey, Slot};
 
 use super::rights::Decision;
@@ -75,8 +76,14 @@ impl Lists {
             .filter_map(|(key, state)| Some((key.clone(), Some(documents_of(state)?))));
         self.set_stored(cx, known.chain(stored).collect());
         let known = self.watchers.lists().filter(|id| cx.env.slots.group_of(id.slot()) == cx.config.group);
-        for id in known.chain(cx.shard.list_subscriptions()).collect::<BTreeSet<_>>() {
-            self.set_subscription(cx, id, live_list(cx, id));
+        let ids: BTreeSet<_> = known.chain(cx.shard.list_subscriptions()).collect();
+        let mut lists: Vec<_> = ids.into_iter().map(|id| (id, live_list(cx, id))).collect();
+        // The lists of one customer have the same entries, whose part of the index then stays in the CPU cache.
+        lists.sort_by_cached_key(|(_, list)| {
+            list.as_ref().map(|list| placement::hash(domain_of(list.dialog.watcher()).as_bytes()))
+        });
+        for (id, list) in lists {
+            self.set_subscription(cx, id, list);
         }
     }
 
