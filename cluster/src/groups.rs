@@ -89,6 +89,12 @@ impl Group {
         self.raft.is_erased()
     }
 
+    /// Writes a snapshot with all entries that are applied now. The call never returns unless the consumer answers its `Capture`.
+    pub async fn write_snapshot(&self) {
+        // A group that has stopped writes none.
+        let _ = self.raft.snapshot_upto(self.raft.status().applied).await;
+    }
+
     /// Returns whether the group has moved away from this node. Its events end then, and [`Node::next_group`](crate::Node::next_group)
     /// returns it anew if it comes back.
     pub fn has_left(&self) -> bool {

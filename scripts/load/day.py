@@ -322,12 +322,14 @@ class Provider:
         return f"five managers serve after {time.monotonic() - start:.0f} s"
 
     async def roll(self) -> str:
-        times = []
+        stops, starts = [], []
         for name in sorted(name for name in self.cluster.running if role_of(name) == "manager"):
+            signalled = time.monotonic()
             await self.stop(name)
-            times.append(await self.restart(name))
+            stops.append(f"{time.monotonic() - signalled:.0f}")
+            starts.append(f"{await self.restart(name):.1f}")
             await self.wait_until_well()
-        return f"the managers serve after {', '.join(f'{seconds:.1f}' for seconds in times)} s"
+        return f"the managers stop in {', '.join(stops)} s, and serve {', '.join(starts)} s after their start"
 
     async def start_phones(self, users: range, within: float = POWER_SECONDS) -> str:
         """Returns when each key has its subscription and its state. The phones must be set apart."""

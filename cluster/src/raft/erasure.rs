@@ -16,8 +16,6 @@ use super::group::{Erasure, RaftGroup};
 const GATHER: Duration = Duration::from_secs(2);
 /// The least time between two snapshots for erasures. With one repeat an erasure takes less than ten minutes.
 const PAUSE: Duration = Duration::from_secs(240);
-/// The interval at which the snapshot is requested: openraft ignores the request while it writes an older snapshot.
-const SNAPSHOT_WAIT: Duration = Duration::from_secs(10);
 /// The time for the purge, which a leader postpones while it sends the entries.
 const PURGE_WAIT: Duration = Duration::from_secs(30);
 /// The pause after each segment, in which the writer thread appends.
@@ -66,14 +64,7 @@ impl RaftGroup {
         let raft = &self.0.raft;
         if needs_snapshot {
             // Also if the snapshot is new enough: its end makes openraft repeat a purge that it postponed as the leader.
-            loop {
-                self.write_snapshot().await.map_err(io::Error::other)?;
-                let wait = raft.wait(Some(SNAPSHOT_WAIT));
-                let covered = wait.metrics(|now| now.snapshot.is_some_and(|id| id.index >= upto), "snapshot");
-                if covered.await.is_ok() {
-                    break;
-                }
-            }
+            self.snapshot_upto(upto).await.map_err(io::Error::other)?;
             raft.trigger().purge_log(upto).await.map_err(io::Error::other)?;
             let wait = raft.wait(Some(PURGE_WAIT));
             let purged = wait.metrics(|now| now.purged.is_some_and(|id| id.index >= upto), "purge");

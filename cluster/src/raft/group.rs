@@ -378,6 +378,23 @@ impl RaftGroup {
         self.0.raft.trigger().snapshot().await.map_err(|_| Stopped)
     }
 
+    /// Requests snapshots until the current one includes the entry `index`.
+    pub async fn snapshot_upto(&self, index: u64) -> Result<(), Stopped> {
+        /// A snapshot that fails changes no metric.
+        const REPEAT_AFTER: Duration = Duration::from_secs(10);
+        let includes = |snapshot: Option<LogId>| snapshot.is_some_and(|id| id.index >= index);
+        loop {
+            // openraft ignores the request while it writes an older snapshot, so the end of that one causes another request.
+            let before = self.0.raft.metrics().borrow().snapshot;
+            self.write_snapshot().await?;
+            let wait = self.0.raft.wait(Some(REPEAT_AFTER));
+            let written = wait.metrics(|now| now.snapshot != before || includes(now.snapshot), "snapshot");
+            if written.await.is_ok_and(|now| includes(now.snapshot)) {
+                return Ok(());
+            }
+        }
+    }
+
     /// Creates an empty file for a snapshot. Keep the permit until the snapshot is installed. Returns `None` while another one
     /// is being received.
     pub fn receive(&self) -> Option<(OwnedSemaphorePermit, Result<SnapshotData, SnapshotError>)> {

@@ -10,6 +10,7 @@ pub(crate) mod driver;
 pub(crate) mod drivers;
 pub(crate) mod inventory;
 pub(crate) mod office;
+mod own_drain;
 pub(crate) mod renumbering;
 pub(crate) mod restore;
 pub(crate) mod ruled_domains;

@@ -2,10 +2,12 @@
 
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use anyhow::{Context, bail};
 use cluster::Members;
 use dispatcher::{Dispatcher, topology};
+use subscription_manager::office::ApiLink;
 use tokio::task::{JoinError, JoinHandle};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
@@ -62,7 +64,7 @@ pub async fn manager(args: RoleArgs) -> anyhow::Result<()> {
     let http = serve_http(&settings, Api::Needed, ready, &mut process, &closed).await?;
     process.follow_settings(&settings, move || load_again(&args, Settings::manager_config));
     // Dispatchers need no notice, because they repeat a request at another manager.
-    let drained = shutdown::after_drain(&shutdown, settings.http.drain_time());
+    let drained = drain_manager(&shutdown, settings.http.drain_time(), manager.link());
     info!(name = own.name, "The manager is starting");
     let (members, promoted) = (manager.members(), manager.promoted());
     let leaving = runtime::spawn(leave_or_stop(kubernetes, members.clone(), drained, stop.clone()));
@@ -85,6 +87,15 @@ pub async fn manager(args: RoleArgs) -> anyhow::Result<()> {
         })?;
     }
     Ok(())
+}
+
+/// Returns a token that is cancelled after `signal`, when the HTTP port has drained and the subscriptions have moved, or by Ctrl-C.
+fn drain_manager(signal: &CancellationToken, http_time: Duration, link: ApiLink) -> CancellationToken {
+    let http_drained = shutdown::after_drain(signal, http_time);
+    shutdown::after_work(signal, async move {
+        link.drain_before_stop().await;
+        http_drained.cancelled().await;
+    })
 }
 
 /// Stops the manager after the signal; first it leaves the cluster if Kubernetes needs fewer pods. Returns whether it left.

@@ -69,17 +69,27 @@ pub fn after_drain(signal: &CancellationToken, time: Duration) -> CancellationTo
     if time.is_zero() {
         return signal.child_token();
     }
-    let (signal, drained) = (signal.clone(), INTERRUPTED.child_token());
-    let token = drained.clone();
+    after_work(signal, async move {
+        info!(message = format_args!("Draining: not ready, but serving for another {time:?}"));
+        tokio::time::sleep(time).await;
+    })
+}
+
+/// Begins `work` at `signal`. Returns a token that is cancelled at the end of that work, or by Ctrl-C.
+pub fn after_work(
+    signal: &CancellationToken,
+    work: impl Future<Output = ()> + Send + 'static,
+) -> CancellationToken {
+    let (signal, done) = (signal.clone(), INTERRUPTED.child_token());
+    let token = done.clone();
     runtime::spawn(async move {
         signal.cancelled().await;
         if !token.is_cancelled() {
-            info!(message = format_args!("Draining: not ready, but serving for another {time:?}"));
-            tokio::time::sleep(time).await;
+            work.await;
             token.cancel();
         }
     });
-    drained
+    done
 }
 
 /// Returns the readiness of a process that is not ready after `signal`.

@@ -1,9 +1,9 @@
 //! After SIGTERM a role is not ready, and continues to serve.
 
 use std::io::Write;
-use std::net::TcpStream;
+use std::net::{SocketAddr, TcpStream};
 
-use test_kit::{Phone, until};
+use test_kit::{Phone, pidf, tag, until};
 
 use crate::cluster::{Cluster, is_ready};
 
@@ -46,4 +46,39 @@ fn an_auth_adapter_authorises_while_it_drains() {
 
     // The drain outlasts the repeats of the phone, and no other auth-adapter runs.
     assert_eq!(Phone::new("bob", cluster.sip()).subscribe("alice").0.status(), Some(200));
+}
+
+#[test]
+fn a_manager_moves_many_subscriptions_before_it_stops_and_is_no_longer_drained_after_its_start() {
+    let mut cluster = Cluster::start();
+    // Each manager owns a third of these 6,900 subscriptions.
+    let watchers = subscribe_many(cluster.sip(), 69, 100);
+
+    cluster.terminate("manager-2");
+    let log = cluster.end_of(2);
+
+    let (_, after_moves) = log.split_once("Writing a snapshot for the next start").expect(&log);
+    let left = after_moves.split_once("left=").and_then(|(_, rest)| rest.lines().next()?.parse::<u32>().ok());
+    assert!(left.is_some_and(|left| left <= 2_000) && after_moves.contains("Wrote a snapshot"), "{log}");
+    assert_eq!(cluster.ctl(&["member", "list"])["members"].to_string().matches("drained").count(), 1);
+
+    cluster.restart(2);
+    until("the drain to end", || !cluster.ctl(&["member", "list"]).to_string().contains("drained"));
+    tag(&Phone::new("user0", cluster.sip()).publish("", 600, &pidf("user0", "open", "after the restart")));
+    for watcher in watchers {
+        watcher.notified_of("after the restart");
+    }
+}
+
+/// Returns phones that each watch `user0` and the following users.
+fn subscribe_many(server: SocketAddr, phones: usize, keys: usize) -> Vec<Phone> {
+    let subscribe = move |number| {
+        let mut phone = Phone::new(format!("watcher{number}").leak(), server);
+        for key in 0..keys {
+            assert_eq!(phone.subscribe(&format!("user{key}")).0.status(), Some(200));
+        }
+        phone
+    };
+    let threads: Vec<_> = (0..phones).map(|number| std::thread::spawn(move || subscribe(number))).collect();
+    threads.into_iter().map(|thread| thread.join().unwrap()).collect()
 }

@@ -1,0 +1,58 @@
+//! Moves the subscriptions of a manager to the others before a planned stop.
+//!
+//! A takeover runs at full speed, and the lamps of the stopped manager wait for it. A drain moves the same subscriptions at the pace of their
+//! receivers, while their owner still notifies them. So a manager with many subscriptions drains itself, as an operator would.
+
+use std::time::Duration;
+
+use cluster::{Group, MemberAction};
+use futures_util::future::join_all;
+use tokio::time::{Instant, sleep, timeout};
+use tracing::info;
+
+use crate::groups::api_link::ApiLink;
+use crate::groups::splits::counts;
+
+/// A takeover moves this many subscriptions with its first commands, so a drain would only prolong the stop.
+const MAX_LEFT: usize = 2_000;
+/// Together these waits end well before the package's service is killed, 90 s after its SIGTERM.
+const MAX_MOVE_WAIT: Duration = Duration::from_secs(40);
+const MAX_SNAPSHOT_WAIT: Duration = Duration::from_secs(15);
+const MAX_COUNT_WAIT: Duration = Duration::from_secs(3);
+const CHECK_EVERY: Duration = Duration::from_millis(250);
+
+impl ApiLink {
+    /// Returns when this manager may stop. A takeover moves the subscriptions that are left. The manager stays drained until its next start.
+    pub async fn drain_before_stop(&self) {
+        let Ok(api) = self.api() else { return };
+        let move_until = Instant::now() + MAX_MOVE_WAIT;
+        let owned = self.count_owned().await;
+        if owned <= MAX_LEFT {
+            return;
+        }
+        if let Err(refusal) = api.members.change(&api.name, MemberAction::Drain).await {
+            return info!(owned, %refusal, "Stopping without a drain");
+        }
+        info!(
+            owned,
+            "Moving the subscriptions to the other managers; a second signal stops this one at once"
+        );
+        let mut left = owned;
+        // Nothing moves without a majority, as when all managers are stopped together.
+        while left > MAX_LEFT && api.demux.serves_all() && Instant::now() < move_until {
+            sleep(CHECK_EVERY).await;
+            left = self.count_owned().await;
+        }
+
+        // Without a snapshot, the next start would apply all these moves again.
+        info!(moved = owned.saturating_sub(left), left, "Writing a snapshot for the next start");
+        let groups = api.demux.groups();
+        let _ = timeout(MAX_SNAPSHOT_WAIT, join_all(groups.iter().map(Group::write_snapshot))).await;
+    }
+
+    /// Returns 0 if the drivers do not answer in time: a manager that still reads its log, or hangs, must stop all the same.
+    async fn count_owned(&self) -> usize {
+        let Ok(Ok(groups)) = timeout(MAX_COUNT_WAIT, counts(self)).await else { return 0 };
+        groups.iter().map(|(_, counts)| counts.owned).sum()
+    }
+}
