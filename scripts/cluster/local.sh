@@ -45,7 +45,7 @@ EOF
 readonly GROUP=1     # `leader` is the leader of this group
 readonly START_TIME=60 # the longest time for a start, in seconds
 readonly JOIN_TIME=300 # for a new manager, which may wait for splits
-readonly GRACE=70    # seconds from SIGTERM to SIGKILL
+readonly GRACE=90    # seconds from SIGTERM to SIGKILL
 readonly MOST=9      # the most managers of a cluster
 readonly DIR=${DIR:-${XDG_RUNTIME_DIR:-/tmp}/vedette-local-$UID}
 # The variables in the file `cluster`. NUMBERS are the numbers of the managers in the order of their ports [1 to MANAGERS].

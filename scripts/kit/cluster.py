@@ -13,6 +13,9 @@ from typing import Any
 
 from kit.checks import TIMEOUT, Failure, eventually, expect
 
+# In seconds, as in the package's service. A large manager drains before it stops.
+STOP_TIMEOUT = 90
+
 
 class Cluster:
     """The settings, data and logs are in `folder`. The name of a process begins with its role: `manager-1`, `dispatcher`, `http-1`.
@@ -75,7 +78,7 @@ class Cluster:
 
     async def stop(self, name: str) -> None:
         self.running[name].terminate()
-        await asyncio.to_thread(self.running[name].wait, TIMEOUT)
+        await asyncio.to_thread(self.running[name].wait, STOP_TIMEOUT)
         del self.running[name]
 
     def kill(self, *names: str) -> None:

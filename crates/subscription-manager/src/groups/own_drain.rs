@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use cluster::{Group, MemberAction};
 use futures_util::future::join_all;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::info;
 
 use crate::groups::api_link::ApiLink;
@@ -15,9 +15,10 @@ use crate::groups::splits::counts;
 
 /// A takeover moves this many subscriptions with its first commands, so a drain would only prolong the stop.
 const MAX_LEFT: usize = 2_000;
-/// Together these waits end well before the package's service is killed, 90 s after its SIGTERM.
-const MAX_MOVE_WAIT: Duration = Duration::from_secs(40);
-const MAX_SNAPSHOT_WAIT: Duration = Duration::from_secs(15);
+/// The package's service is killed 90 s after its SIGTERM, and the rest of a stop takes some seconds.
+const MAX_WAIT: Duration = Duration::from_secs(80);
+/// The part of that time for the moves. A snapshot of 100,000 extensions takes up to 20 s on a busy machine.
+const MAX_MOVE_WAIT: Duration = Duration::from_secs(60);
 const MAX_COUNT_WAIT: Duration = Duration::from_secs(3);
 const CHECK_EVERY: Duration = Duration::from_millis(250);
 
@@ -25,7 +26,7 @@ impl ApiLink {
     /// Returns when this manager may stop. A takeover moves the subscriptions that are left. The manager stays drained until its next start.
     pub async fn drain_before_stop(&self) {
         let Ok(api) = self.api() else { return };
-        let move_until = Instant::now() + MAX_MOVE_WAIT;
+        let began = Instant::now();
         let owned = self.count_owned().await;
         if owned <= MAX_LEFT {
             return;
@@ -39,7 +40,7 @@ impl ApiLink {
         );
         let mut left = owned;
         // Nothing moves without a majority, as when all managers are stopped together.
-        while left > MAX_LEFT && api.demux.serves_all() && Instant::now() < move_until {
+        while left > MAX_LEFT && api.demux.serves_all() && began.elapsed() < MAX_MOVE_WAIT {
             sleep(CHECK_EVERY).await;
             left = self.count_owned().await;
         }
@@ -47,7 +48,7 @@ impl ApiLink {
         // Without a snapshot, the next start would apply all these moves again.
         info!(moved = owned.saturating_sub(left), left, "Writing a snapshot for the next start");
         let groups = api.demux.groups();
-        let _ = timeout(MAX_SNAPSHOT_WAIT, join_all(groups.iter().map(Group::write_snapshot))).await;
+        let _ = timeout_at(began + MAX_WAIT, join_all(groups.iter().map(Group::write_snapshot))).await;
     }
 
     /// Returns 0 if the drivers do not answer in time: a manager that still reads its log, or hangs, must stop all the same.
