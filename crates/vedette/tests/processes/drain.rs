@@ -3,7 +3,8 @@
 use std::io::Write;
 use std::net::{SocketAddr, TcpStream};
 
-use test_kit::{Phone, pidf, tag, until};
+use placement::rendezvous;
+use test_kit::{DOMAIN, Dialog, Phone, pidf, tag, until};
 
 use crate::cluster::{Cluster, is_ready};
 
@@ -51,8 +52,7 @@ fn an_auth_adapter_authorises_while_it_drains() {
 #[test]
 fn a_manager_moves_many_subscriptions_before_it_stops_and_is_no_longer_drained_after_its_start() {
     let mut cluster = Cluster::start();
-    // Each manager owns a third of these 6,900 subscriptions.
-    let watchers = subscribe_many(cluster.sip(), 69, 100);
+    let watchers = subscribe_at_second_manager(cluster.sip(), 44, 50);
 
     cluster.terminate("manager-2");
     let log = cluster.end_of(2);
@@ -70,12 +70,18 @@ fn a_manager_moves_many_subscriptions_before_it_stops_and_is_no_longer_drained_a
     }
 }
 
-/// Returns phones that each watch `user0` and the following users.
-fn subscribe_many(server: SocketAddr, phones: usize, keys: usize) -> Vec<Phone> {
+/// Returns phones that each watch `user0` and the following users, with Call-IDs that lead to `manager-2`.
+fn subscribe_at_second_manager(server: SocketAddr, phones: usize, keys: usize) -> Vec<Phone> {
+    let ranks = ["manager-1", "manager-2", "manager-3"].map(rendezvous::rank_of);
     let subscribe = move |number| {
         let mut phone = Phone::new(format!("watcher{number}").leak(), server);
-        for key in 0..keys {
-            assert_eq!(phone.subscribe(&format!("user{key}")).0.status(), Some(200));
+        let call_ids = (0..).map(|count| format!("{number}-{count}"));
+        let call_ids = call_ids.filter(|id| rendezvous::first(id.as_bytes(), ranks) == Some(ranks[1]));
+        for (key, call_id) in (0..keys).zip(call_ids) {
+            let target = format!("sip:user{key}@{DOMAIN}");
+            let dialog = Dialog { call_id, to: format!("<{target}>"), routes: Vec::new(), target };
+            let response = phone.subscribe_with(&dialog, "Event: presence\r\nExpires: 600\r\n", "");
+            assert_eq!(response.status(), Some(200));
         }
         phone
     };

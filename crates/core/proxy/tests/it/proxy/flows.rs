@@ -20,7 +20,8 @@ fn a_request_is_reported_as_authenticated_only_with_its_2xx() {
 
 #[test]
 fn the_retransmission_of_a_request_that_waits_for_its_turn_is_no_further_sign() {
-    let (mut proxy, mut sent) = serving_proxy();
+    let mut proxy = connected_proxy(ProxySettings::default());
+    let mut sent = Sent::default();
     let subscribe = |key: usize| parse(SUBSCRIBE.replace("bKphone", &format!("bKkey{key}")));
     for key in 0..100 {
         proxy.handle_phone_message(&subscribe(key), &phone(), at(0), &mut sent);
