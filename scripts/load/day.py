@@ -18,7 +18,7 @@ answers a second. Between quiet minutes come the events:
   roll        each manager is restarted in turn
 
 FOLDER gets day.md, day.json, day.svg, the figures of each second in series.jsonl, the logs, and the metrics after each phase.
-An event that does not end within three minutes ends the day, as Ctrl-C does. The figures until then are written.
+A step that does not end within three minutes ends the day, as Ctrl-C does. The figures until then are written.
 Exit status: 0 no target is missed, 1 a target is missed or the day has ended early, 2 the day has no figures.
 """
 
