@@ -80,7 +80,8 @@ pub fn after_work(
     signal: &CancellationToken,
     work: impl Future<Output = ()> + Send + 'static,
 ) -> CancellationToken {
-    let (signal, done) = (signal.clone(), INTERRUPTED.child_token());
+    let signal = signal.clone();
+    let done = INTERRUPTED.child_token();
     let token = done.clone();
     runtime::spawn(async move {
         signal.cancelled().await;

@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::info;
 
-use crate::groups::api_link::ApiLink;
+use crate::groups::api_link::{ApiLink, MemberApi};
 use crate::groups::splits::counts;
 
 /// A takeover moves this many subscriptions with its first commands, so a drain would only prolong the stop.
@@ -39,8 +39,7 @@ impl ApiLink {
             "Moving the subscriptions to the other managers; a second signal stops this one at once"
         );
         let mut left = owned;
-        // Nothing moves without a majority, as when all managers are stopped together.
-        while left > MAX_LEFT && api.demux.serves_all() && began.elapsed() < MAX_MOVE_WAIT {
+        while left > MAX_LEFT && may_lose_subscriptions(api) && began.elapsed() < MAX_MOVE_WAIT {
             sleep(CHECK_EVERY).await;
             left = self.count_owned().await;
         }
@@ -56,4 +55,10 @@ impl ApiLink {
         let Ok(Ok(groups)) = timeout(MAX_COUNT_WAIT, counts(self)).await else { return 0 };
         groups.iter().map(|(_, counts)| counts.owned).sum()
     }
+}
+
+/// Returns false if an operator has ended the drain, or if the majority is lost, as when all managers are stopped together.
+fn may_lose_subscriptions(api: &MemberApi) -> bool {
+    let is_drained = api.topology.borrow().withdrawn.contains_key(&api.system.node());
+    is_drained && api.demux.serves_all()
 }
