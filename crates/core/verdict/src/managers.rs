@@ -136,7 +136,7 @@ fn voter(
         return Some(FindingKind::Withdrawn.at(
             member.part(),
             text,
-            format!("`vedette ctl member add {name}` takes it back."),
+            format!("Unless it is stopping, `vedette ctl member add {name}` takes it back."),
         ));
     }
     if groups

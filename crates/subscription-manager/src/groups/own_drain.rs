@@ -17,7 +17,7 @@ use crate::groups::splits::counts;
 const MAX_LEFT: usize = 2_000;
 /// The package's service is killed 90 s after its SIGTERM, and the rest of a stop takes some seconds.
 const MAX_WAIT: Duration = Duration::from_secs(80);
-/// The part of that time for the moves. A snapshot of 100,000 extensions takes up to 20 s on a busy machine.
+/// The part of that time for the moves. A snapshot of 100,000 extensions takes 10 to 25 s; without it the next start takes longer.
 const MAX_MOVE_WAIT: Duration = Duration::from_secs(60);
 const MAX_COUNT_WAIT: Duration = Duration::from_secs(3);
 const CHECK_EVERY: Duration = Duration::from_millis(250);
@@ -27,12 +27,10 @@ impl ApiLink {
     pub async fn drain_before_stop(&self) {
         let Ok(api) = self.api() else { return };
         let began = Instant::now();
-        let owned = self.count_owned().await;
-        if owned <= MAX_LEFT {
-            return;
-        }
+        // A manager that still reads its log, or hangs, must stop all the same.
+        let Some(owned) = self.count_owned().await.filter(|owned| *owned > MAX_LEFT) else { return };
         if let Err(refusal) = api.members.change(&api.name, MemberAction::Drain).await {
-            return info!(owned, %refusal, "Stopping without a drain");
+            return info!(owned, %refusal, "Stopping without a drain, which is normal if all managers stop");
         }
         info!(
             owned,
@@ -41,7 +39,7 @@ impl ApiLink {
         let mut left = owned;
         while left > MAX_LEFT && may_lose_subscriptions(api) && began.elapsed() < MAX_MOVE_WAIT {
             sleep(CHECK_EVERY).await;
-            left = self.count_owned().await;
+            left = self.count_owned().await.unwrap_or(left);
         }
 
         // Without a snapshot, the next start would apply all these moves again.
@@ -50,10 +48,10 @@ impl ApiLink {
         let _ = timeout_at(began + MAX_WAIT, join_all(groups.iter().map(Group::write_snapshot))).await;
     }
 
-    /// Returns 0 if the drivers do not answer in time: a manager that still reads its log, or hangs, must stop all the same.
-    async fn count_owned(&self) -> usize {
-        let Ok(Ok(groups)) = timeout(MAX_COUNT_WAIT, counts(self)).await else { return 0 };
-        groups.iter().map(|(_, counts)| counts.owned).sum()
+    /// Returns `None` if the drivers do not answer in time.
+    async fn count_owned(&self) -> Option<usize> {
+        let groups = timeout(MAX_COUNT_WAIT, counts(self)).await.ok()?.ok()?;
+        Some(groups.iter().map(|(_, counts)| counts.owned).sum())
     }
 }
 
