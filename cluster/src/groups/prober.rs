@@ -42,15 +42,23 @@ async fn probe(peers: Peers, client: ProposalClient, node: NodeId) {
     }
 }
 
-pub fn speed_message(speed: SpeedReport) -> NodeSpeed {
+pub fn speed_message(speed: SpeedReport, has_backlog: bool) -> NodeSpeed {
     let round_trips = speed.round_trips.into_iter();
     let round_trips =
         round_trips.map(|(node, time)| (node.0, u32::try_from(time.as_millis()).unwrap_or(u32::MAX)));
-    NodeSpeed { sync_micros: speed.sync.as_micros() as u64, round_trips_ms: round_trips.collect() }
+    NodeSpeed {
+        sync_micros: speed.sync.as_micros() as u64,
+        round_trips_ms: round_trips.collect(),
+        has_backlog,
+    }
 }
 
 fn read_speed(message: NodeSpeed) -> SpeedReport {
     let round_trips = message.round_trips_ms.into_iter();
     let round_trips = round_trips.map(|(node, time)| (NodeId(node), Duration::from_millis(time.into())));
-    SpeedReport { sync: Duration::from_micros(message.sync_micros), round_trips: round_trips.collect() }
+    SpeedReport {
+        sync: Duration::from_micros(message.sync_micros),
+        round_trips: round_trips.collect(),
+        has_backlog: message.has_backlog,
+    }
 }

@@ -474,7 +474,7 @@ mod tests {
             let [own, healthy, tested] = syncs.map(Duration::from_millis);
             speeds.due_probes(&[HEALTHY, TESTED].into(), now);
             for (node, sync) in [(HEALTHY, healthy), (TESTED, tested)] {
-                speeds.probe_answered(node, Some(SpeedReport { sync, round_trips: BTreeMap::new() }), now);
+                speeds.probe_answered(node, Some(SpeedReport { sync, ..SpeedReport::default() }), now);
             }
             leader_pace(&speeds.table(LEADER, own, now), LEADER, &voters(), true)
         };

@@ -32,10 +32,12 @@ pub struct Speeds {
 }
 
 /// What a node reports about itself.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SpeedReport {
     pub sync: Duration,
     pub round_trips: BTreeMap<NodeId, Duration>,
+    /// The consumer of some group is far behind its log.
+    pub has_backlog: bool,
 }
 
 #[derive(Debug, Default)]
@@ -71,7 +73,7 @@ impl Speeds {
     pub fn probe_answered(&mut self, node: NodeId, speed: Option<SpeedReport>, now: Instant) {
         let Some(member) = self.members.get_mut(&node) else { return };
         let Some(sent) = member.sent.take() else { return };
-        let speed = speed.unwrap_or(SpeedReport { sync: ASSUMED_SYNC, round_trips: BTreeMap::new() });
+        let speed = speed.unwrap_or(SpeedReport { sync: ASSUMED_SYNC, ..SpeedReport::default() });
         member.unanswered_since = None;
         member.last_round_trip = now.saturating_duration_since(sent);
         member.last_answer = Some((now, speed));
@@ -90,7 +92,7 @@ impl Speeds {
             let waited = now.saturating_duration_since(member.unanswered_since.unwrap_or(now));
             round_trips.insert(*node, waited.max(member.last_round_trip));
         }
-        SpeedReport { sync, round_trips }
+        SpeedReport { sync, round_trips, ..SpeedReport::default() }
     }
 
     pub fn table(&self, me: NodeId, sync: Duration, now: Instant) -> SpeedTable {
@@ -110,6 +112,10 @@ impl SpeedTable {
     /// Returns the time of a node's syncs; `None` if the node does not answer.
     pub fn sync(&self, node: NodeId) -> Option<Duration> {
         Some(self.0.get(&node)?.sync)
+    }
+
+    pub fn has_backlog(&self, node: NodeId) -> bool {
+        self.0.get(&node).is_some_and(|speed| speed.has_backlog)
     }
 
     /// Returns how long a node would take as leader to commit an entry: its own sync, and the round trip to a majority. Returns `None` if
@@ -215,7 +221,7 @@ mod tests {
     fn followers_that_reach_only_the_leader_are_no_faster_majority() {
         let (mut speeds, now) = answered(&[(OTHER, 3)]);
         let round_trips = [(ME, ms(3)), (OTHER, ms(5_000))].into();
-        speeds.probe_answered(NEAR, Some(SpeedReport { sync: ms(2), round_trips }), now);
+        speeds.probe_answered(NEAR, Some(SpeedReport { sync: ms(2), round_trips, has_backlog: false }), now);
 
         assert_eq!(speeds.table(ME, ms(900), now).commit_time_without(ME, &voters()), Some(ms(5_002)));
     }
@@ -238,7 +244,8 @@ mod tests {
         let now = Instant::now();
         speeds.due_probes(&[NEAR, OTHER].into(), now);
         for (node, round_trip) in members {
-            let speed = SpeedReport { sync: ms(2), round_trips: [(ME, ms(*round_trip))].into() };
+            let speed =
+                SpeedReport { sync: ms(2), round_trips: [(ME, ms(*round_trip))].into(), has_backlog: false };
             speeds.probe_answered(*node, Some(speed), now);
         }
         (speeds, now)

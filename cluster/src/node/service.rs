@@ -242,7 +242,8 @@ impl Service {
         let back = self.0.local.header().to(GroupId(to.group), NodeId(to.source));
         let is_probe = !request.padding.is_empty();
         let system = if is_probe { groups.get(GroupId::SYSTEM) } else { None };
-        let speed = system.map(|system| prober::speed_message(system.own_speed()));
+        let has_backlog = || groups.all().iter().any(|group| group.progress().has_backlog());
+        let speed = system.map(|system| prober::speed_message(system.own_speed(), has_backlog()));
         Ok(v1::ProposeReply { to: Some(back), batch: request.batch, outcome: outcome.into(), speed })
     }
 }

@@ -49,6 +49,8 @@ const COMMAND_COST: u64 = 4;
 /// A snapshot is delayed by up to a second for this many bytes, which is eight times as long as writing them takes.
 const STAGGERED_PER_SECOND: u64 = 4 << 20;
 const MAX_STAGGER: Duration = Duration::from_secs(120);
+/// A consumer has a backlog if its queue has not been empty for this time.
+const BACKLOG_AFTER: Duration = Duration::from_secs(1);
 
 pub struct Applier {
     proposals: Arc<Proposals>,
@@ -112,6 +114,8 @@ pub struct Progress {
     pub is_snapshot_awaited: AtomicBool,
     /// The last entry of the newest snapshot that this node has begun to write.
     pub snapshot_begun: watch::Sender<Option<LogId>>,
+    /// The consumer's queue, and when the applier last found it empty.
+    queue: Mutex<Option<(mpsc::WeakSender<GroupEvent>, Instant)>>,
 }
 
 #[derive(Clone, Default)]
@@ -161,6 +165,10 @@ fn stagger(node: NodeId, last_index: u64, last_bytes: u64) -> u64 {
     1_000 * SeededRandom::new(node.0.wrapping_add(last_index)).below(max_seconds + 1)
 }
 
+fn is_empty(events: &mpsc::Sender<GroupEvent>) -> bool {
+    events.capacity() == events.max_capacity()
+}
+
 impl Progress {
     /// Returns the index of the last entry handed over; 0 before the first.
     pub fn applied(&self) -> u64 {
@@ -184,6 +192,14 @@ impl Progress {
     /// Returns the entry of the last split; 0 before the first.
     pub fn split_index(&self) -> u64 {
         self.split_index.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether the consumer is far behind, as while it reads a large snapshot. Such a node has the whole log, but as the leader it
+    /// would commit nothing once the consumer's queue is full.
+    pub fn has_backlog(&self) -> bool {
+        let queue = self.queue.lock();
+        let Some((events, empty_at)) = &*queue else { return false };
+        empty_at.elapsed() >= BACKLOG_AFTER && events.upgrade().is_some_and(|events| !is_empty(&events))
     }
 
     fn set_last_split(&self, position: &Position) {
@@ -362,6 +378,9 @@ impl Applier {
     }
 
     async fn send(&self, event: GroupEvent) -> Result<(), StorageError> {
+        if is_empty(&self.events) {
+            *self.progress.queue.lock() = Some((self.events.downgrade(), Instant::now()));
+        }
         let sent = match self.events.try_send(event) {
             Err(TrySendError::Full(event)) => {
                 self.proposals.metrics.events_full.increment(1);

@@ -77,7 +77,7 @@ impl RaftGroup {
         let is_slow = times.is_some_and(|(follower, own)| is_much_slower(follower.saturating_mul(2), own));
         // A follower that answers no probe has no commit time, and would otherwise count as fast.
         let is_unreached = speeds.unreached_by(self.node()).contains(&node);
-        !is_slow && !is_unreached && self.leader_state().is_trusted(node)
+        !is_slow && !is_unreached && !speeds.has_backlog(node) && self.leader_state().is_trusted(node)
     }
 
     /// Returns the voters that answer this leader, and get no lease. Standbys and replicas that still copy are behind without harm.

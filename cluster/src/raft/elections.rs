@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use openraft::metrics::RaftServerMetrics;
 use openraft::{EmptyNode, ServerState};
-use placement::NodeId;
+use placement::{NodeId, timeouts};
 use proto::v1::HearsReply;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
@@ -143,6 +143,7 @@ impl Elections {
         match self.leader_state.election_step(self.group.sync_time()) {
             _ if self.group.is_transferring() => retry,
             ElectionStep::Wait { until } => until,
+            _ if self.yields_to_other_voters() => retry,
             ElectionStep::Ask { round } => {
                 self.ask(round);
                 retry
@@ -152,6 +153,11 @@ impl Elections {
                 retry
             }
         }
+    }
+
+    /// A node with a backlog would be a bad leader. It waits only for one failover, because no other voter may have the whole log.
+    fn yields_to_other_voters(&self) -> bool {
+        self.group.progress().has_backlog() && self.group.0.led_at.lock().elapsed() < timeouts::FAILOVER
     }
 
     /// Asks each other voter for its pre-vote, each in a task of its own, so that a silent voter delays no other.

@@ -95,7 +95,9 @@ impl RaftGroup {
             && !self.is_transferring()
             && self.leader_state().lease_until(u64::MAX).is_some();
         let mut live = self.live_voters();
-        // A leader that must go takes any successor.
+        let speeds = self.speeds();
+        live.retain(|voter| !speeds.has_backlog(*voter));
+        // A leader that must go takes any successor that could commit.
         if self.may_lead(self.node()) {
             // The next leader does not know the hold-downs, and would give a half-alive member its subscriptions back.
             if !self.followers_without_progress().is_empty() {

@@ -97,6 +97,30 @@ fn leaders_are_spread_over_the_members_and_again_after_one_has_stopped() {
 }
 
 #[test]
+fn a_node_whose_consumer_has_a_backlog_does_not_become_the_leader() {
+    let mut cluster = Cluster::prepare(1, patient());
+    cluster.settle = 2 * LONG;
+    cluster.be_born();
+    let mut by_id = [0, 1, 2];
+    by_id.sort_by_key(|at| cluster.id(*at));
+    let preferred = by_id[GROUP.0 as usize % 3];
+    let other = (preferred + 1) % 3;
+    cluster.stop(preferred);
+    cluster.commit(other, GROUP, 0..1);
+    cluster.run(preferred);
+    let leads = || cluster.group(preferred, GROUP).is_leader();
+
+    let backlog = cluster.ledger(preferred, GROUP).hold();
+    (1..4).for_each(|ticket| cluster.commit(other, GROUP, ticket..ticket + 1));
+    let started = Instant::now();
+    until("twice the balancer's wait", || leads() || started.elapsed() > 2 * cluster.settle);
+    assert!(!leads());
+
+    drop(backlog);
+    until_at_last("the leadership", leads);
+}
+
+#[test]
 fn a_single_leader_stops_without_waiting() {
     let mut cluster = Cluster::start(1, patient());
     let leader = cluster.leader(GROUP);
