@@ -222,6 +222,7 @@ impl World {
         for node in 0..self.managers.len() {
             if self.has_drawn_faults() && self.rng.percent(20) {
                 self.seen.count(Seen::InvalidationLost);
+                self.send_to_groups(node, 0, || Input::HasReports(false));
                 self.reconnect_billing(node);
                 continue;
             }
@@ -233,9 +234,13 @@ impl World {
     }
 
     fn send_invalidated(&mut self, node: usize, delay: u64, invalidated: Invalidated) {
+        self.send_to_groups(node, delay, move || Input::Invalidated(invalidated.clone()));
+    }
+
+    fn send_to_groups(&mut self, node: usize, delay: u64, input: impl Fn() -> Input + 'static) {
         let arrival = self.in_process(node, move |world| {
             for group in 0..world.groups.len() {
-                world.handle_input(Place { node, group }, Input::Invalidated(invalidated.clone()));
+                world.handle_input(Place { node, group }, input());
             }
         });
         self.after(delay, move |world| world.transmit(Host::Billing, Host::Manager(node), arrival));

@@ -125,7 +125,7 @@ impl Maintenance {
             return;
         }
         self.next_delivered = cx.now.monotonic + DELIVERED_EVERY;
-        if let Some(delivered) = notifier.take_delivered(cx.shard, cx.config.node) {
+        if let Some(delivered) = notifier.take_delivered(cx) {
             self.delivering = true;
             cx.outbox.propose(Waiting::Delivered, Kind::Delivered(delivered));
         }

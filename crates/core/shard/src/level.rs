@@ -67,6 +67,8 @@ pub enum Capability {
     ReleasedDomains,
     /// A stored PBX can have the settings `delegated` and `imports_people`.
     DelegatedPbxs,
+    /// An owner records how far it has rechecked its subscriptions, and the next owner does the rest.
+    RecheckRecords,
 }
 
 impl Level {
@@ -108,7 +110,7 @@ impl Capability {
             Watches | CallRulesOnKeys | RemovablePublications | People | LateRefreshes => Level::THIRD,
             TwoClocks | Makers | Admissions | Catalogue => Level::FOURTH,
             Flows | Merges | SharedStatus | TeamsReading | BarredWatchers => Level::FIFTH,
-            CheckedMoves | Grants | ReleasedDomains | DelegatedPbxs => Level::SIXTH,
+            CheckedMoves | Grants | ReleasedDomains | DelegatedPbxs | RecheckRecords => Level::SIXTH,
         }
     }
 }

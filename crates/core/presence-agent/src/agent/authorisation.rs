@@ -17,6 +17,7 @@ use crate::values::{Now, Ticket};
 impl Agent {
     /// Handles a report of billing about changed accounts.
     pub fn handle_report(&mut self, invalidated: &Invalidated, now: Now) {
+        self.notifier.rechecks.has_reports = true;
         self.billing.coverage.report(invalidated, now.monotonic);
         if let Invalidated::Accounts(addresses) = invalidated {
             let cx = &mut context!(self, now);

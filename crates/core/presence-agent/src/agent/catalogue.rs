@@ -139,7 +139,7 @@ impl Agent {
     fn make_up_for_missed_reports(&mut self, now: Now) {
         let has_subscriptions = self.shard.subscriptions_by_account(0).next().is_some();
         if has_subscriptions && !broken(Mutant::EarlierReportsIgnored) {
-            self.notifier.rechecks.report(&Invalidated::All, now.monotonic);
+            self.notifier.rechecks.report_boot(now.monotonic);
         }
     }
 

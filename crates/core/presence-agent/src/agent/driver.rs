@@ -40,6 +40,8 @@ pub enum Input {
     /// The question still waits for its turn at an auth-adapter that works.
     AuthorisationQueued(Ticket),
     Invalidated(Invalidated),
+    /// Whether a stream of billing's reports is open. A report says so too.
+    HasReports(bool),
     /// The accounts whose former passwords must stop working. It follows the report that names them.
     NewPasswords(Vec<PresentityKey>),
     /// The manager begins to read billing's list of accounts, after all reports that the agent has received.
@@ -99,7 +101,7 @@ impl Input {
     fn is_probe(&self) -> bool {
         match self {
             Input::Request { message, .. } => message.method() == Method::Options,
-            Input::Api(_, ApiRequest::Counts) | Input::Flows(_) => true,
+            Input::Api(_, ApiRequest::Counts) | Input::Flows(_) | Input::HasReports(_) => true,
             _ => false,
         }
     }
@@ -125,6 +127,7 @@ impl Agent {
             }
             Input::AuthorisationQueued(ticket) => self.handle_authorisation_queued(ticket),
             Input::Invalidated(invalidated) => self.handle_report(&invalidated, now),
+            Input::HasReports(is_open) => self.notifier.rechecks.has_reports = is_open,
             Input::ListBegins => self.billing.coverage.begin_list(),
             Input::ListChecked(list) => self.billing.coverage.end_list(list, now.monotonic),
             Input::NewPasswords(accounts) => self.handle_new_passwords(&accounts, now),

@@ -148,7 +148,7 @@ impl Agent {
             senders: Senders::new(config),
             quota_wait: QuotaWait::default(),
             billing: Billing::new(config, now.monotonic),
-            notifier: Notifier::new(&env),
+            notifier: Notifier::new(&env, now.monotonic),
             maintenance: Maintenance::new(now.monotonic),
             ticks: timers::Ticks::new(now.monotonic),
             opening: None,

@@ -310,6 +310,16 @@ impl Pending {
         self.rechecks[lane as usize]
     }
 
+    /// Returns the hashes of the accounts with an open recheck.
+    pub fn accounts_in_recheck(&self) -> impl Iterator<Item = u64> {
+        self.waiting.values().filter_map(|waiting| match waiting {
+            Waiting::Authorisation { purpose: AuthorisationPurpose::Recheck { turn, .. }, .. } => {
+                Some(turn.account)
+            }
+            _ => None,
+        })
+    }
+
     pub fn address_checks(&self) -> usize {
         self.address_checks
     }

@@ -130,7 +130,7 @@ const SCANNED_PER_STEP: usize = if mutants::SIMULATED {
 };
 
 impl Notifier {
-    pub fn new(env: &Environment) -> Notifier {
+    pub fn new(env: &Environment, now: Instant) -> Notifier {
         Notifier {
             clients: ClientTransactions::new(env.config.limits.client_transactions),
             allowance: usize::MAX,
@@ -143,7 +143,7 @@ impl Notifier {
             scan: None,
             scanned_first: BTreeSet::new(),
             rules_walk: RulesWalk::default(),
-            rechecks: RecheckQueue::default(),
+            rechecks: RecheckQueue::new(now),
             recheck_steps: 0,
             lists: Lists::new(env),
             peers: PeerWatches::new(&env.config),
@@ -216,7 +216,7 @@ impl Notifier {
 
     /// Returns the command that records what has been delivered, so that a new owner, or this node after a restart, finds which
     /// NOTIFYs are missing. If too many are pending to name them all, `upto` stays and only some are named, which is still correct.
-    pub fn take_delivered(&mut self, shard: &Shard, node: NodeId) -> Option<v1::Delivered> {
+    pub fn take_delivered(&mut self, cx: &Context<'_>) -> Option<v1::Delivered> {
         // Record nothing during a scan or a walk for new rules. Subscriptions that these have not reached are not marked as
         // dirty yet, so the command would claim their NOTIFYs as delivered, and a new owner would omit them.
         if self.scan.is_some() || self.rules_walk.is_running() || !self.deliveries.has_moved() {
@@ -224,7 +224,7 @@ impl Notifier {
         }
         let dirty = self.deliveries.dirty();
         let unknown = NodeState::default();
-        let known = shard.node(node).unwrap_or(&unknown);
+        let known = cx.shard.node(cx.config.node).unwrap_or(&unknown);
         // Every new owner notifies a list, so a postponed list without news needs no record. Thousands of them would hold `upto` back,
         // and the next takeover would repeat all changes since.
         let needs_record = |id| !self.deliveries.is_postponed(id) || self.lists.news(id) != News::Nothing;
@@ -232,12 +232,19 @@ impl Notifier {
         let mut now_pending: Vec<_> = unrecorded.map(|id| id.0).take(MAX_NAMED + 1).collect();
         let is_complete = now_pending.len() <= MAX_NAMED;
         now_pending.truncate(MAX_NAMED);
-        let upto = if is_complete { shard.position() } else { known.delivered_upto };
+        let upto = if is_complete { cx.shard.position() } else { known.delivered_upto };
         let no_longer_pending = known.pending.difference(dirty).map(|id| id.0).take(MAX_NAMED).collect();
         if is_complete {
             self.deliveries.delivered_proposed();
         }
-        Some(v1::Delivered { node: node.0, upto: upto.0, now_pending, no_longer_pending })
+        let rechecked = self.recheck_record(cx);
+        Some(v1::Delivered {
+            node: cx.config.node.0,
+            upto: upto.0,
+            now_pending,
+            no_longer_pending,
+            rechecked,
+        })
     }
 
     /// Drops the subscriptions that a split has moved.
@@ -489,8 +496,11 @@ impl Notifier {
         let ours =
             with_due_position(cx.shard, id).filter(|(subscription, _)| subscription.owner == cx.config.node);
         let Some(due) = ours.map(|(_, due)| due) else { return self.disown(id) };
-        self.schedule_recheck(cx, id);
+        let is_rechecked = self.take_over_recheck(cx, id, from);
         self.adopt(cx, id, due, from);
+        if is_rechecked {
+            self.lists.confirm_decisions(id);
+        }
     }
 
     /// Owns a subscription, and notifies its watcher unless the previous owner has delivered the newest state.

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use catalogue::{Catalogue, CatalogueNews};
-use placement::PresentityKey;
+use placement::{NodeId, PresentityKey};
 use presence::position::Position;
 use proto::v1;
 use proto::v1::command::Kind;
@@ -18,7 +18,7 @@ use crate::auth::{Authorisation, AuthorisationRequest, Invalidated};
 use crate::context::pending::{AuthorisationPurpose, RecheckLane, RecheckTurn, Waiting};
 use crate::context::{AgentOutput, Context, MetricEvent};
 use crate::features::addresses;
-use crate::shard::{Dialog, Ended, SubscriptionId, WatcherStatus, account_hash};
+use crate::shard::{Capability, Dialog, Ended, SubscriptionId, WatcherStatus, account_hash};
 use crate::subscription_log::log_subscription;
 
 /// The accounts and subscriptions that one input rechecks. Without an open question nothing else would end the step, and requests would wait.
@@ -167,6 +167,31 @@ impl Notifier {
                 cx.now.monotonic,
             );
         }
+    }
+
+    /// Schedules the recheck that the former owner of a subscription has left. Returns true if the record of that owner shows none.
+    /// Without a record, only recent reports count.
+    pub(super) fn take_over_recheck(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: SubscriptionId,
+        from: NodeId,
+    ) -> bool {
+        let former = cx.shard.node(from).filter(|_| from != cx.config.node);
+        let Some(record) = former.and_then(|former| former.rechecked) else {
+            self.schedule_recheck(cx, id);
+            return false;
+        };
+        let Some(subscription) = cx.shard.subscription(id) else { return false };
+        let dialog = &subscription.dialog;
+        self.rechecks.schedule_moved(id, dialog.watcher(), dialog.presentity(), record, cx.now)
+    }
+
+    /// Returns how far this node has rechecked its subscriptions, if the group can record that.
+    pub(super) fn recheck_record(&self, cx: &Context<'_>) -> Option<v1::Rechecked> {
+        let asked = cx.outbox.pending.accounts_in_recheck().chain(self.lists.accounts_with_questions());
+        let record = self.rechecks.record(asked, cx.now);
+        record.filter(|_| cx.shard.level().has(Capability::RecheckRecords))
     }
 
     fn add_account(&mut self, cx: &Context<'_>, lane: RecheckLane, account: u64) {

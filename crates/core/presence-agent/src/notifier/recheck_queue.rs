@@ -3,20 +3,24 @@
 //! Billing is asked once for each account, and then for each key that no marked answer covers. So a block shows after one question for
 //! each account. The named accounts and the walk over all accounts each keep a limited number of questions open, so billing sets the
 //! pace; only the walk after a short gap is spread over ten minutes. The walk yields to the lamps while the log is late. A report stays in
-//! effect for a minute, so that subscriptions taken over meanwhile and answers requested before it are checked again.
+//! effect for a minute, so that subscriptions that begin meanwhile and answers requested before it are checked again.
+//!
+//! Each owner records in the log which sectors of the accounts it has finished. A new owner rechecks only the others, so the start of one
+//! manager costs billing no walk.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::ops::Bound;
+use std::ops::{BitOr, Bound};
 use std::time::Duration;
 
 use placement::{PresentityKey, timeouts};
+use proto::v1;
 use sip::Instant;
 
 use crate::auth::{Authorisation, BillingDecision, Invalidated};
 use crate::context::pending::{RecheckLane, RecheckStep, RecheckTurn};
 use crate::mutants::{Mutant, broken};
 use crate::shard::{SubscriptionId, account_hash};
-use crate::values::TICK;
+use crate::values::{Now, TICK};
 
 /// Pass each report of billing to [`Self::report`]. Take the work from [`Self::take_due`], and pass each answer to [`Self::handle_answer`].
 #[derive(Debug, Default)]
@@ -28,6 +32,10 @@ pub(crate) struct RecheckQueue {
     /// When the old reports are dropped next.
     next_sweep: Instant,
     all: Option<Report>,
+    /// Older records of other owners do not count, because those owners may have missed a report.
+    records_count_from: Instant,
+    /// Whether billing's reports arrive. Without them this node cannot tell what is left to recheck.
+    pub has_reports: bool,
     /// The subscriptions that began with a former password, or whose tenant was suspended. They end in place of their next recheck.
     pub to_deactivate: BTreeSet<SubscriptionId>,
     /// Those whose end is to be proposed. They are in no lane: while billing fails a lane hardly moves, and a stolen phone would watch on.
@@ -108,6 +116,9 @@ struct Report {
     at: Instant,
 }
 
+/// Leaves six bits of a hash, because a record has 64 sectors.
+const SECTOR_SHIFT: u32 = u64::BITS - u64::BITS.ilog2();
+
 impl RecheckQueue {
     /// The open questions of each lane, so that billing keeps room for the requests of phones.
     pub const MAX_OPEN: usize = 32;
@@ -123,6 +134,12 @@ impl RecheckQueue {
     /// How long a report has effect: longer than a takeover, a commit or a request to billing takes.
     const LATELY: Duration = timeouts::above(Duration::from_secs(60), timeouts::WRITE_DEADLINE);
     const PAUSE: Duration = Duration::from_secs(2);
+    /// How much later another manager may receive the same report. It also covers the difference of their clocks.
+    const REPORT_SKEW: Duration = Duration::from_secs(1);
+
+    pub fn new(now: Instant) -> RecheckQueue {
+        RecheckQueue { records_count_from: now + Self::REPORT_SKEW, ..RecheckQueue::default() }
+    }
 
     /// Records a report of billing. The caller passes the subscriptions of named accounts to [`Self::add_account`].
     pub fn report(&mut self, invalidated: &Invalidated, now: Instant) {
@@ -134,14 +151,25 @@ impl RecheckQueue {
             Invalidated::Accounts(accounts) if self.reported.len() + accounts.len() <= Self::ACCOUNTS => {
                 self.reported.extend(accounts.iter().map(|account| (account.to_string(), reported)));
             }
-            Invalidated::Accounts(_) => self.all = Some(reported),
+            Invalidated::Accounts(_) => self.doubt_all(reported),
             Invalidated::All if self.fast_walk.is_some() && broken(Mutant::SecondAllIgnored) => {}
             Invalidated::All => {
-                self.all = Some(reported);
+                self.doubt_all(reported);
                 self.walk_once_more();
             }
             Invalidated::Gap => self.walk_slowly(now),
         }
+    }
+
+    /// Rechecks the subscriptions that are older than this agent, unless they come from an owner that has received the reports meanwhile.
+    pub fn report_boot(&mut self, now: Instant) {
+        // That report has only opened the stream, so the other owners need no time to receive it.
+        if let Some(opening) = self.all {
+            self.records_count_from = opening.at + Self::REPORT_SKEW;
+        }
+        self.count += 1;
+        self.all = Some(Report { count: self.count, at: now });
+        self.walk_once_more();
     }
 
     /// Adds the subscriptions of one account.
@@ -175,17 +203,27 @@ impl RecheckQueue {
 
     /// Schedules a subscription that is new to this node or was refreshed, if its watcher or its presentity was reported lately.
     pub fn schedule(&mut self, id: SubscriptionId, watcher: &str, presentity: &str, now: Instant) {
-        let is_named = self.is_named_lately(watcher, now) || self.is_named_lately(presentity, now);
-        let is_among_all = self.all.is_some_and(|report| report.has_effect(now));
-        if is_named || is_among_all && self.to_deactivate.contains(&id) {
-            self.add(id, watcher);
-        } else if is_among_all {
-            // After a start these are all subscriptions that the manager gets. A reported block must not wait behind them.
-            self.walked.keys.keys.insert((account_hash(watcher), id));
-        }
+        let is_in_doubt = self.all.is_some_and(|report| report.has_effect(now));
+        self.schedule_if_due(id, watcher, presentity, is_in_doubt, now);
     }
 
-    /// Does the same for many subscriptions, each with its watcher and presentity. If all accounts were reported lately, the walk goes on
+    /// Schedules a subscription of another owner, unless that owner's record shows that no question is left. Returns whether it shows that.
+    pub fn schedule_moved(
+        &mut self,
+        id: SubscriptionId,
+        watcher: &str,
+        presentity: &str,
+        record: v1::Rechecked,
+        now: Now,
+    ) -> bool {
+        let age = Duration::from_millis(now.log.0.saturating_sub(record.at));
+        let counts = self.records_count_from + age <= now.monotonic;
+        let is_rechecked = counts && record.sectors & sector_of(account_hash(watcher)) != 0;
+        self.schedule_if_due(id, watcher, presentity, !is_rechecked, now.monotonic);
+        is_rechecked
+    }
+
+    /// Calls [`Self::schedule`] for many subscriptions, each with its watcher and presentity. If all accounts were reported lately, the walk goes on
     /// for another round.
     pub fn schedule_all<'a>(
         &mut self,
@@ -199,6 +237,17 @@ impl RecheckQueue {
         } else if !self.reported.is_empty() {
             subscriptions.for_each(|(id, watcher, presentity)| self.schedule(id, watcher, presentity, now));
         }
+    }
+
+    /// Returns the record for the next owners. `asked` has the hashes of the accounts with questions that have left this queue.
+    pub fn record(&self, asked: impl Iterator<Item = u64>, now: Now) -> Option<v1::Rechecked> {
+        if !self.has_reports {
+            return None;
+        }
+        let walks = [self.fast_walk, self.slow_walk].into_iter().flatten().flat_map(Walk::samples);
+        let waiting = [&self.named, &self.walked].into_iter().flat_map(Lane::samples);
+        let left = walks.chain(waiting).chain(asked).map(sector_of).fold(0, BitOr::bitor);
+        Some(v1::Rechecked { at: now.log.0, sectors: !left })
     }
 
     /// Returns the next subscription to deactivate, unless this interval has had its deactivations. The limit is one of time, because
@@ -352,6 +401,39 @@ impl RecheckQueue {
         self.last_named(address).is_some_and(|report| report.has_effect(now))
     }
 
+    /// Another owner's stream may be dead without notice, so its records count only when the report has no effect any more.
+    fn doubt_all(&mut self, report: Report) {
+        self.all = Some(report);
+        self.records_count_from = report.at + Self::LATELY;
+    }
+
+    /// `is_in_doubt`: a report about all accounts concerns the subscription.
+    fn schedule_if_due(
+        &mut self,
+        id: SubscriptionId,
+        watcher: &str,
+        presentity: &str,
+        is_in_doubt: bool,
+        now: Instant,
+    ) {
+        let is_named = self.is_named_lately(watcher, now) || self.is_named_lately(presentity, now);
+        if is_named || is_in_doubt && self.to_deactivate.contains(&id) {
+            self.add(id, watcher);
+        } else if is_in_doubt {
+            // These can be all subscriptions that the manager gets. A reported block must not wait behind them.
+            self.add_to_walk((account_hash(watcher), id));
+        }
+    }
+
+    /// Adds a key, unless the walk will reach it. The lowest key goes first, so this manager follows the walks of the others closely, and
+    /// finds their answers in the adapter's cache.
+    fn add_to_walk(&mut self, key: Key) {
+        if !self.fast_walk.is_some_and(|walk| walk.will_reach(key.0)) {
+            self.walked.firsts.keys.insert(key);
+            self.walked.firsts.last = None;
+        }
+    }
+
     /// A walk that began again would never reach the last accounts while reports are frequent.
     fn walk_once_more(&mut self) {
         self.fast_walk.get_or_insert(Walk::new(None)).extend();
@@ -415,6 +497,14 @@ impl Lane {
         self.decided.iter().map(|(key, _)| key).chain(&self.firsts.keys).chain(&self.keys.keys).copied()
     }
 
+    /// Returns hashes of accounts that wait, at least one in each sector that has any.
+    fn samples(&self) -> impl Iterator<Item = u64> {
+        let in_sectors = [&self.firsts, &self.keys].into_iter().flat_map(|rotation| {
+            sector_starts().filter_map(|start| rotation.keys.range((start, SubscriptionId(0))..).next())
+        });
+        in_sectors.chain(self.decided.iter().map(|(key, _)| key)).map(|(account, _)| *account)
+    }
+
     fn is_empty(&self) -> bool {
         self.waiting().next().is_none()
     }
@@ -456,6 +546,19 @@ impl Walk {
         self.end = self.walked + Walk::ROUND;
     }
 
+    fn position(self) -> u64 {
+        (self.walked % Walk::ROUND) as u64
+    }
+
+    fn will_reach(self, account: u64) -> bool {
+        self.walked + u128::from(account.wrapping_sub(self.position())) < self.end
+    }
+
+    /// Returns hashes that the walk will reach, at least one in each sector that has any.
+    fn samples(self) -> impl Iterator<Item = u64> {
+        sector_starts().filter(move |start| self.will_reach(*start)).chain([self.position()])
+    }
+
     /// Moves behind the next account and returns its hash, or moves as far as the time allows.
     fn advance(&mut self, next_account: &impl Fn(u64) -> Option<u64>, now: Instant) -> Option<u64> {
         let paced = |began| (now - began).as_millis() * Walk::ROUND / RecheckQueue::SLOW_WALK.as_millis();
@@ -472,6 +575,15 @@ impl Walk {
         }
         None
     }
+}
+
+/// Returns the bit of an account in a record. With a single position in place of sectors, one key that waits would hold the record back.
+fn sector_of(account: u64) -> u64 {
+    1 << (account >> SECTOR_SHIFT)
+}
+
+fn sector_starts() -> impl Iterator<Item = u64> {
+    (0..u64::BITS).map(|sector| u64::from(sector) << SECTOR_SHIFT)
 }
 
 #[cfg(test)]
@@ -635,6 +747,21 @@ mod tests {
         assert!(queue.was_reported_since(BOB, before));
         assert!(!queue.was_reported_since(BOB, after));
         assert!(!queue.was_reported_since("carol@lab.test", before));
+    }
+
+    #[test]
+    fn a_walk_has_the_sectors_left_that_it_has_not_passed_since_the_last_report() {
+        let left = |walk: Walk| walk.samples().map(sector_of).fold(0, BitOr::bitor);
+        let mut walk = Walk::new(None);
+        walk.extend();
+        walk.advance(&|_| Some(3 << SECTOR_SHIFT), Instant(0));
+        assert_eq!(left(walk), !0b111);
+
+        walk.extend();
+        assert_eq!(left(walk), u64::MAX);
+
+        walk.advance(&|from| (from == 0).then_some(1 << SECTOR_SHIFT), Instant(0));
+        assert_eq!(left(walk), 0b1110);
     }
 
     #[test]

@@ -46,9 +46,9 @@ pub struct Office {
     pub status: u16,
     pub response: Option<Message>,
     pub commands: usize,
+    pub time: u64,
     /// The entries for [`Self::restart_from_log`].
     log: Vec<LogEntry>,
-    time: u64,
     requests: u32,
 }
 

@@ -35,6 +35,10 @@ pub struct NodeState {
     pub pending: BTreeSet<SubscriptionId>,
     /// The internal addresses of the dispatchers that this incarnation reaches.
     pub dispatchers: BTreeSet<SocketAddr>,
+    /// How far the subscriptions of this node are rechecked. `None` if the node has never recorded that.
+    pub rechecked: Option<v1::Rechecked>,
+    /// The position at which this node last got subscriptions of another owner.
+    pub(super) gained_at: Position,
 }
 
 impl NodeState {
@@ -53,6 +57,10 @@ impl NodeState {
             }
         }
         self.pending.extend(delivered.now_pending.into_iter().map(SubscriptionId));
+        // A command from before the last move would count the moved subscriptions as rechecked.
+        if Position(delivered.upto) >= self.gained_at {
+            self.rechecked = delivered.rechecked.or(self.rechecked);
+        }
     }
 }
 
@@ -124,6 +132,7 @@ impl Shard {
         state.pending = stays;
         let delivered = NodeState { pending, ..state.clone() };
         let mut applied = Applied::done();
+        let mut new_owners = BTreeSet::new();
         for slot in self.slots.range_mut(slots) {
             if slot.subscriptions.values().all(|subscription| subscription.owner != lost) {
                 continue;
@@ -134,12 +143,31 @@ impl Shard {
             {
                 applied.effects.push(Effect::SubscriptionMoved { id, from: lost, to: new_owner });
                 self.indexes.owners.replace(Some(lost), Some(new_owner));
+                new_owners.insert(new_owner);
                 if may_be_due {
                     self.nodes.entry(new_owner).or_default().pending.insert(id);
                 }
             }
         }
+        for new_owner in new_owners {
+            self.pass_rechecks(lost, new_owner);
+        }
         applied
+    }
+
+    /// Lowers the record of a new owner's rechecks to what also holds for the subscriptions that it gets. They may move on before that
+    /// owner renews its record.
+    fn pass_rechecks(&mut self, from: NodeId, to: NodeId) {
+        if !self.level.has(Capability::RecheckRecords) {
+            return;
+        }
+        let passed = self.node(from).and_then(|state| state.rechecked).unwrap_or_default();
+        let state = self.nodes.entry(to).or_default();
+        state.gained_at = self.position;
+        if let Some(own) = &mut state.rechecked {
+            own.at = own.at.min(passed.at);
+            own.sectors &= passed.sectors;
+        }
     }
 
     /// Returns the end of the next slots from `from` on that have about `count` subscriptions of this node, or many of others.
@@ -194,6 +222,7 @@ impl Shard {
                 Arc::make_mut(subscription).set_owner(new_owner);
             }
             self.indexes.owners.replace(Some(owner), Some(new_owner));
+            self.pass_rechecks(owner, new_owner);
             if may_be_due {
                 self.nodes.entry(new_owner).or_default().pending.insert(id);
             }

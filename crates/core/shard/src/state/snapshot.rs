@@ -66,6 +66,8 @@ impl Shard {
             delivered_upto: state.delivered_upto.0,
             pending: state.pending.iter().map(|id| id.0).collect(),
             dispatchers: state.dispatchers.iter().map(SocketAddr::to_string).collect(),
+            rechecked: state.rechecked,
+            gained_at: state.gained_at.0,
         });
         v1::ShardHeader {
             stamp: self.stamp.0,
@@ -128,6 +130,8 @@ impl Shard {
                 delivered_upto: Position(node.delivered_upto),
                 pending: node.pending.into_iter().map(SubscriptionId).collect(),
                 dispatchers: node.dispatchers.iter().filter_map(|address| address.parse().ok()).collect(),
+                rechecked: node.rechecked,
+                gained_at: Position(node.gained_at),
             };
             self.nodes.insert(NodeId(node.node), state);
         }

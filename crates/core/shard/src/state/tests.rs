@@ -424,7 +424,7 @@ fn a_snapshot_restores_the_same_state() {
     shard.apply(publish(3, &tag, "", 0), at(3), Timestamp(6));
     shard.apply(Kind::Subscribe(subscribe(1, 1, 600, 1)), at(4), Timestamp(7));
     shard.apply(boot(1, 7), at(5), Timestamp(8));
-    let delivered = v1::Delivered { node: 1, upto: 4096, now_pending: vec![7], no_longer_pending: vec![] };
+    let delivered = v1::Delivered { node: 1, upto: 4096, now_pending: vec![7], ..Default::default() };
     shard.apply(Kind::Delivered(delivered), at(6), Timestamp(9));
     let source = v1::SetSource {
         presentity: ALICE.into(),

@@ -71,6 +71,8 @@ impl AuthLink {
             }
             while streams.try_join_next().is_some() {}
             runtime::tick(LOOK_UP_EVERY).await;
+            // A driver that has started since the last report would not know of the stream.
+            self.announce_streams(&demux).await;
         }
     }
 
@@ -85,6 +87,7 @@ impl AuthLink {
             let (ended, was_open) = self.read_stream(&adapter, &demux).await;
             if was_open {
                 pause = REOPEN.first;
+                self.announce_streams(&demux).await;
             }
             let wait = match ended {
                 Some(status) if status.code() == Code::Unimplemented => UNSUPPORTED_PAUSE,
@@ -102,6 +105,10 @@ impl AuthLink {
             tokio::time::sleep(wait).await;
             pause = REOPEN.after(pause);
         }
+    }
+
+    async fn announce_streams(&self, demux: &Demux) {
+        send_to_all(demux, || driver::Input::HasReports(self.streams.lock().open > 0)).await;
     }
 
     /// Reads one stream. Returns how it ended, and whether it was open.

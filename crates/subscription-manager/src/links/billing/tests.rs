@@ -221,7 +221,7 @@ async fn a_failure_reaches_the_agent_with_the_stale_time_and_its_cause() {
 }
 
 #[tokio::test]
-async fn a_stream_starts_with_all_accounts_or_a_gap_and_then_reports_changed_ones() {
+async fn a_stream_starts_with_all_accounts_or_a_gap_reports_changed_ones_and_announces_its_end() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let server = tonic::transport::Server::builder().add_service(AuthServer::new(Fake::default()));
@@ -232,15 +232,19 @@ async fn a_stream_starts_with_all_accounts_or_a_gap_and_then_reports_changed_one
     let following = tokio::spawn(link.follow(demux));
 
     let mut reports = Vec::new();
-    while reports.len() < 4 {
+    while reports.len() < 5 {
         match inputs.recv().await {
-            Some(DriverInput::Agent(driver::Input::Invalidated(invalidated))) => reports.push(invalidated),
+            Some(DriverInput::Agent(driver::Input::Invalidated(report))) => reports.push(Some(report)),
+            Some(DriverInput::Agent(driver::Input::HasReports(false))) if reports.len() == 2 => {
+                reports.push(None)
+            }
+            Some(DriverInput::Agent(driver::Input::HasReports(_))) => {}
             _ => panic!("not a report"),
         }
     }
 
-    let bob = Invalidated::Accounts(vec![PresentityKey::restored("bob@lab.test")]);
-    assert_eq!(reports, [Invalidated::All, bob.clone(), Invalidated::Gap, bob]);
+    let bob = Some(Invalidated::Accounts(vec![PresentityKey::restored("bob@lab.test")]));
+    assert_eq!(reports, [Some(Invalidated::All), bob.clone(), None, Some(Invalidated::Gap), bob]);
     following.abort();
     server.abort();
 }

@@ -8,6 +8,7 @@ mod list_turns;
 mod log_in;
 mod maintenance;
 mod marks;
+mod moved_rechecks;
 mod outage;
 mod reads;
 mod refusals;

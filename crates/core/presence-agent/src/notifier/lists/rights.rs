@@ -2,8 +2,8 @@
 //!
 //! Each entry is authorised like a subscription of its own (RFC 4662 section 7.1). Few questions are open at a time, and a
 //! question that billing does not answer is repeated. The owner records the decisions in the log. So every manager
-//! knows who watches a presentity through a list, and the next owner continues without billing. Without a report, that owner repeats the questions
-//! before its first NOTIFY, so they have the pace of the takeover's NOTIFYs.
+//! knows who watches a presentity through a list, and the next owner continues without billing. If the former owner may have left questions,
+//! the new one repeats them before its first NOTIFY, so they have the pace of the takeover's NOTIFYs.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -20,7 +20,7 @@ use super::{List, Lists, Place, Queue, SOURCE};
 use crate::auth::{Authorisation, AuthorisationRequest};
 use crate::context::Context;
 use crate::context::pending::{AuthorisationPurpose, EntryId, Waiting};
-use crate::shard::{SubscriptionId, WatcherStatus};
+use crate::shard::{SubscriptionId, WatcherStatus, account_hash};
 use crate::subscription_log::log_subscription;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -111,6 +111,21 @@ impl Lists {
         };
         list.queue(true);
         self.continue_rights(cx, id);
+    }
+
+    /// Accepts the decisions of a list that come from the log, because their former owner had no question left.
+    pub fn confirm_decisions(&mut self, id: SubscriptionId) {
+        if let Some(list) = self.lists.get_mut(&id) {
+            list.rights.is_unconfirmed = false;
+        }
+    }
+
+    /// Returns the hashes of the watchers whose lists wait for billing, or have decisions that the log may lack.
+    pub fn accounts_with_questions(&self) -> impl Iterator<Item = u64> {
+        let is_busy =
+            |rights: &Progress| rights.open > 0 || !rights.unasked.is_empty() || rights.is_unrecorded;
+        let busy = self.lists.values().filter(move |list| is_busy(&list.rights));
+        busy.map(|list| account_hash(list.subscription.dialog.watcher()))
     }
 
     /// Asks billing again about the watches of an address in all lists.

@@ -84,6 +84,30 @@ fn a_takeover_searches_no_delivered_change_and_still_finds_the_pending_watchers(
 }
 
 #[test]
+fn the_record_of_a_new_owner_covers_no_more_than_that_of_the_former_until_it_is_renewed() {
+    let moves = Kind::MoveSubscriptions(v1::MoveSubscriptions { term: 0, to: 3, ids: vec![id()] });
+    let record = |node, upto: Position, at, sectors| {
+        let rechecked = Some(v1::Rechecked { at, sectors });
+        Kind::Delivered(v1::Delivered { node, upto: upto.0, rechecked, ..v1::Delivered::default() })
+    };
+    let of_new_owner = |shard: &Shard| shard.node(NodeId(3)).unwrap().rechecked.map(|it| (it.at, it.sectors));
+    for command in [moves, take_over(2, 1, &[3])] {
+        let mut shard = Shard { level: Level::SIXTH, ..booted(&[2, 3]) };
+        shard.apply(Kind::Subscribe(subscribe(1, 1, 600, 2)), at(2), Timestamp(0));
+        shard.apply(record(2, at(2), 10, 0b011), at(3), Timestamp(0));
+        shard.apply(record(3, at(3), 20, 0b110), at(4), Timestamp(0));
+
+        shard.apply(command, at(5), Timestamp(0));
+        let mut shard = Shard::restore(shard.snapshot().chunks(), 5).unwrap();
+        shard.apply(record(3, at(4), 30, 0b110), at(6), Timestamp(0));
+        assert_eq!(of_new_owner(&shard), Some((10, 0b010)));
+
+        shard.apply(record(3, at(5), 40, 0b110), at(7), Timestamp(0));
+        assert_eq!(of_new_owner(&shard), Some((40, 0b110)));
+    }
+}
+
+#[test]
 fn the_new_owners_do_not_depend_on_the_order_of_the_survivors() {
     let (mut one, mut other) = (booted(&[1, 2, 3]), booted(&[1, 2, 3]));
     for shard in [&mut one, &mut other] {
@@ -157,7 +181,7 @@ fn a_late_copy_of_a_delivered_command_does_not_clear_what_became_pending_since()
     let mut shard = Shard::default();
     let claim = |upto, pending: &[u64], index_change: &[u64]| {
         let (now_pending, no_longer_pending) = (pending.to_vec(), index_change.to_vec());
-        Kind::Delivered(v1::Delivered { node: 1, upto, now_pending, no_longer_pending })
+        Kind::Delivered(v1::Delivered { node: 1, upto, now_pending, no_longer_pending, rechecked: None })
     };
     shard.apply(claim(2, &[], &[7]), at(1), Timestamp(0));
     shard.apply(claim(4, &[7], &[]), at(2), Timestamp(0));
