@@ -1,5 +1,7 @@
 //! The rechecks that an owner has left pass to the next owner, and no others.
 
+use std::time::Duration;
+
 use placement::PresentityKey;
 use presence::status::Status;
 use proto::v1;
@@ -51,8 +53,11 @@ fn a_restarted_manager_rechecks_only_the_subscriptions_of_an_owner_that_was_down
         record_of_other_owner(&mut office, u64::MAX);
         office.wait(2_000);
 
+        // The stream of reports opens while the manager still reads its log.
+        office.is_stalled = true;
         office.restart(config(false));
         office.input_at_once(Input::Invalidated(Invalidated::All));
+        office.is_stalled = false;
         office.wait(2_000);
         if has_kept_running {
             record_of_other_owner(&mut office, u64::MAX);
@@ -95,7 +100,8 @@ fn a_sector_counts_as_rechecked_only_when_billing_has_answered_about_its_keys_an
 
     for question in std::mem::take(&mut office.questions) {
         let AgentOutput::Authorise { ticket, .. } = question else { continue };
-        office.input_at_once(Input::Authorisation(ticket, Authorisation::allowed()));
+        let answer = Authorisation { cache: Duration::from_secs(60), ..Authorisation::allowed() };
+        office.input_at_once(Input::Authorisation(ticket, answer));
     }
     assert_eq!(sectors_left(&mut office), 1, "the entry of the list");
 

@@ -92,8 +92,9 @@ fn the_record_of_a_new_owner_covers_no_more_than_that_of_the_former_until_it_is_
     };
     let of_new_owner = |shard: &Shard| shard.node(NodeId(3)).unwrap().rechecked.map(|it| (it.at, it.sectors));
     for command in [moves, take_over(2, 1, &[3])] {
-        let mut shard = Shard { level: Level::SIXTH, ..booted(&[2, 3]) };
+        let mut shard = booted(&[2, 3]);
         shard.apply(Kind::Subscribe(subscribe(1, 1, 600, 2)), at(2), Timestamp(0));
+        shard.level = Level::SIXTH;
         shard.apply(record(2, at(2), 10, 0b011), at(3), Timestamp(0));
         shard.apply(record(3, at(3), 20, 0b110), at(4), Timestamp(0));
 
