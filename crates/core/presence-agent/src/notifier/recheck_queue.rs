@@ -49,6 +49,8 @@ pub(crate) struct RecheckQueue {
     walked: Lane,
     fast_walk: Option<Walk>,
     slow_walk: Option<Walk>,
+    /// The subscriptions that the fast walk leaves out, because their former owners have rechecked them. After a start these are nearly all.
+    skipped: BTreeSet<SubscriptionId>,
     /// Whether [`Self::doubt_answer`] may start a slow walk. Each report about all accounts allows one.
     may_repeat_walk: bool,
     /// After the first round of the fast walk, accounts and keys take turns.
@@ -179,8 +181,11 @@ impl RecheckQueue {
         account: u64,
         ids: impl Iterator<Item = SubscriptionId>,
     ) {
-        let (ending, asked): (Vec<_>, Vec<_>) = ids.partition(|id| self.to_deactivate.contains(id));
+        let (ending, mut asked): (Vec<_>, Vec<_>) = ids.partition(|id| self.to_deactivate.contains(id));
         self.due_deactivations.extend(ending);
+        if lane == RecheckLane::Walk {
+            asked.retain(|id| !self.skipped.remove(id));
+        }
         let lane = self.lane(lane);
         let mut keys = asked.into_iter().map(|id| (account, id));
         let Some(first) = keys.next() else { return };
@@ -218,7 +223,11 @@ impl RecheckQueue {
     ) -> bool {
         let age = Duration::from_millis(now.log.0.saturating_sub(record.at));
         let counts = self.records_count_from + age <= now.monotonic;
-        let is_rechecked = counts && record.sectors & sector_of(account_hash(watcher)) != 0;
+        let account = account_hash(watcher);
+        let is_rechecked = counts && record.sectors & sector_of(account) != 0;
+        if is_rechecked && self.will_walk_reach(account) {
+            self.skipped.insert(id);
+        }
         self.schedule_if_due(id, watcher, presentity, !is_rechecked, now.monotonic);
         is_rechecked
     }
@@ -330,8 +339,11 @@ impl RecheckQueue {
         }
     }
 
-    /// Drops the reports that have no effect any more.
+    /// Drops the reports that have no effect any more, and what a finished walk was to skip.
     pub fn forget_old(&mut self, now: Instant) {
+        if self.fast_walk.is_none() {
+            self.skipped.clear();
+        }
         if self.next_sweep <= now {
             self.next_sweep = now + Duration::from_secs(1);
             self.reported.retain(|_, reported| now - reported.at < Self::LATELY);
@@ -428,21 +440,28 @@ impl RecheckQueue {
     /// Adds a key, unless the walk will reach it. The lowest key goes first, so this manager follows the walks of the others closely, and
     /// finds their answers in the adapter's cache.
     fn add_to_walk(&mut self, key: Key) {
-        if !self.fast_walk.is_some_and(|walk| walk.will_reach(key.0)) {
+        self.skipped.remove(&key.1);
+        if !self.will_walk_reach(key.0) {
             self.walked.firsts.keys.insert(key);
             self.walked.firsts.last = None;
         }
+    }
+
+    fn will_walk_reach(&self, account: u64) -> bool {
+        self.fast_walk.is_some_and(|walk| walk.will_reach(account))
     }
 
     /// A walk that began again would never reach the last accounts while reports are frequent.
     fn walk_once_more(&mut self) {
         self.fast_walk.get_or_insert(Walk::new(None)).extend();
         self.slow_walk = None;
+        self.skipped.clear();
         self.may_repeat_walk = true;
     }
 
     fn walk_slowly(&mut self, now: Instant) {
         self.slow_walk.get_or_insert(Walk::new(Some(now))).extend();
+        self.skipped.clear();
     }
 
     /// Returns whether a key comes before the next account. Frequent reports keep the walk going, and the keys would otherwise wait for ever.

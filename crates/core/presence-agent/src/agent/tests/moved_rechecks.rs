@@ -13,6 +13,7 @@ use crate::auth::{Authorisation, BillingDecision, Invalidated};
 use crate::context::AgentOutput;
 use crate::context::pending::Waiting;
 use crate::driver::Input;
+use crate::notifier::RecheckQueue;
 use crate::shard::account_hash;
 use crate::subscriber::testing::Office;
 
@@ -65,6 +66,28 @@ fn a_restarted_manager_rechecks_only_the_subscriptions_of_an_owner_that_was_down
 
         assert_eq!(rechecked_at_takeover(&mut office, &calls), expected);
     }
+}
+
+#[test]
+fn the_walk_after_a_start_leaves_out_the_subscriptions_that_arrive_rechecked() {
+    let (mut office, _) = office_with_another_owner();
+    // The open questions about its own watchers keep the walk from its end.
+    for n in 0..4 * RecheckQueue::MAX_OPEN {
+        office.watch(&format!("own{n}@lab.test"), "bob@lab.test", "presence");
+    }
+    office.is_billing_slow = true;
+    office.restart(config(false));
+    office.wait(2_000);
+    record_of_other_owner(&mut office, u64::MAX);
+    office.term = Some(1);
+    office.wait(2_000);
+
+    office.billing = |_, answer| answer.decision = BillingDecision::Deny;
+    office.is_billing_slow = false;
+    office.wait(5_000);
+
+    let live = office.agent.shard.subscriptions_after(None).filter(|(_, stored)| stored.is_live());
+    assert_eq!(live.count(), WATCHERS);
 }
 
 #[test]
@@ -149,7 +172,7 @@ fn give_away(office: &mut Office) {
 fn record_of_other_owner(office: &mut Office, sectors: u64) {
     let shard = &office.agent.shard;
     let record = v1::Delivered {
-        node: shard.owners().next().unwrap().0,
+        node: shard.owners().find(|owner| *owner != config(false).node).unwrap().0,
         upto: shard.position().0,
         rechecked: Some(v1::Rechecked { at: office.time, sectors }),
         ..v1::Delivered::default()
