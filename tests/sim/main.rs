@@ -352,7 +352,7 @@ fn a_dispatcher_that_has_restarted_behind_a_balancer_notifies_a_phone_that_has_s
 /// In this seed a blocked watcher returns to the manager that has missed the split.
 #[test]
 fn a_block_by_billing_reaches_a_manager_that_gets_the_new_group_by_a_snapshot() {
-    let run = world::run(97, Options { misses_split: true, ..Options::default() });
+    let run = world::run(170, Options { misses_split: true, ..Options::default() });
 
     assert_eq!(run.violation.map(|violation| violation.to_string()), None);
 }

@@ -318,7 +318,7 @@ fn a_false_alarm_in_a_run_without_faults_is_found() {
 fn a_new_group_from_a_snapshot_that_misses_a_block_by_billing_is_found() {
     let options = Options { only: Some(Rule::BillingApplies), misses_split: true, ..Options::default() };
 
-    is_found_with(Mutant::EarlierReportsIgnored, |_| true, options, 97);
+    is_found_with(Mutant::EarlierReportsIgnored, |_| true, options, 170);
 }
 
 #[test]

@@ -224,7 +224,8 @@ impl RecheckQueue {
         let age = Duration::from_millis(now.log.0.saturating_sub(record.at));
         let counts = self.records_count_from + age <= now.monotonic;
         let account = account_hash(watcher);
-        let is_rechecked = counts && record.sectors & sector_of(account) != 0;
+        let is_done = record.sectors & sector_of(account) != 0;
+        let is_rechecked = counts && is_done || broken(Mutant::EarlierReportsIgnored);
         if is_rechecked && self.will_walk_reach(account) {
             self.skipped.insert(id);
         }
