@@ -4,23 +4,21 @@
 //! each account. The named accounts and the walk over all accounts each keep a limited number of questions open, so billing sets the
 //! pace; only the walk after a short gap is spread over ten minutes. The walk yields to the lamps while the log is late. A report stays in
 //! effect for a minute, so that subscriptions that begin meanwhile and answers requested before it are checked again.
-//!
-//! Each owner records in the log which sectors of the accounts it has finished. A new owner rechecks only the others, so the start of one
-//! manager costs billing no walk.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::ops::{BitOr, Bound};
+use std::ops::Bound;
 use std::time::Duration;
 
 use placement::{PresentityKey, timeouts};
-use proto::v1;
 use sip::Instant;
 
 use crate::auth::{Authorisation, BillingDecision, Invalidated};
 use crate::context::pending::{RecheckLane, RecheckStep, RecheckTurn};
 use crate::mutants::{Mutant, broken};
 use crate::shard::{SubscriptionId, account_hash};
-use crate::values::{Now, TICK};
+use crate::values::TICK;
+
+mod records;
 
 /// Pass each report of billing to [`Self::report`]. Take the work from [`Self::take_due`], and pass each answer to [`Self::handle_answer`].
 #[derive(Debug, Default)]
@@ -118,9 +116,6 @@ struct Report {
     at: Instant,
 }
 
-/// Leaves six bits of a hash, because a record has 64 sectors.
-const SECTOR_SHIFT: u32 = u64::BITS - u64::BITS.ilog2();
-
 impl RecheckQueue {
     /// The open questions of each lane, so that billing keeps room for the requests of phones.
     pub const MAX_OPEN: usize = 32;
@@ -212,27 +207,6 @@ impl RecheckQueue {
         self.schedule_if_due(id, watcher, presentity, is_in_doubt, now);
     }
 
-    /// Schedules a subscription of another owner, unless that owner's record shows that no question is left. Returns whether it shows that.
-    pub fn schedule_moved(
-        &mut self,
-        id: SubscriptionId,
-        watcher: &str,
-        presentity: &str,
-        record: v1::Rechecked,
-        now: Now,
-    ) -> bool {
-        let age = Duration::from_millis(now.log.0.saturating_sub(record.at));
-        let counts = self.records_count_from + age <= now.monotonic;
-        let account = account_hash(watcher);
-        let is_done = record.sectors & sector_of(account) != 0;
-        let is_rechecked = counts && is_done || broken(Mutant::EarlierReportsIgnored);
-        if is_rechecked && self.will_walk_reach(account) {
-            self.skipped.insert(id);
-        }
-        self.schedule_if_due(id, watcher, presentity, !is_rechecked, now.monotonic);
-        is_rechecked
-    }
-
     /// Calls [`Self::schedule`] for many subscriptions, each with its watcher and presentity. If all accounts were reported lately, the walk goes on
     /// for another round.
     pub fn schedule_all<'a>(
@@ -247,17 +221,6 @@ impl RecheckQueue {
         } else if !self.reported.is_empty() {
             subscriptions.for_each(|(id, watcher, presentity)| self.schedule(id, watcher, presentity, now));
         }
-    }
-
-    /// Returns the record for the next owners. `asked` has the hashes of the accounts with questions that have left this queue.
-    pub fn record(&self, asked: impl Iterator<Item = u64>, now: Now) -> Option<v1::Rechecked> {
-        if !self.has_reports {
-            return None;
-        }
-        let walks = [self.fast_walk, self.slow_walk].into_iter().flatten().flat_map(Walk::samples);
-        let waiting = [&self.named, &self.walked].into_iter().flat_map(Lane::samples);
-        let left = walks.chain(waiting).chain(asked).map(sector_of).fold(0, BitOr::bitor);
-        Some(v1::Rechecked { at: now.log.0, sectors: !left })
     }
 
     /// Returns the next subscription to deactivate, unless this interval has had its deactivations. The limit is one of time, because
@@ -517,14 +480,6 @@ impl Lane {
         self.decided.iter().map(|(key, _)| key).chain(&self.firsts.keys).chain(&self.keys.keys).copied()
     }
 
-    /// Returns hashes of accounts that wait, at least one in each sector that has any.
-    fn samples(&self) -> impl Iterator<Item = u64> {
-        let in_sectors = [&self.firsts, &self.keys].into_iter().flat_map(|rotation| {
-            sector_starts().filter_map(|start| rotation.keys.range((start, SubscriptionId(0))..).next())
-        });
-        in_sectors.chain(self.decided.iter().map(|(key, _)| key)).map(|(account, _)| *account)
-    }
-
     fn is_empty(&self) -> bool {
         self.waiting().next().is_none()
     }
@@ -574,11 +529,6 @@ impl Walk {
         self.walked + u128::from(account.wrapping_sub(self.position())) < self.end
     }
 
-    /// Returns hashes that the walk will reach, at least one in each sector that has any.
-    fn samples(self) -> impl Iterator<Item = u64> {
-        sector_starts().filter(move |start| self.will_reach(*start)).chain([self.position()])
-    }
-
     /// Moves behind the next account and returns its hash, or moves as far as the time allows.
     fn advance(&mut self, next_account: &impl Fn(u64) -> Option<u64>, now: Instant) -> Option<u64> {
         let paced = |began| (now - began).as_millis() * Walk::ROUND / RecheckQueue::SLOW_WALK.as_millis();
@@ -597,259 +547,5 @@ impl Walk {
     }
 }
 
-/// Returns the bit of an account in a record. With a single position in place of sectors, one key that waits would hold the record back.
-fn sector_of(account: u64) -> u64 {
-    1 << (account >> SECTOR_SHIFT)
-}
-
-fn sector_starts() -> impl Iterator<Item = u64> {
-    (0..u64::BITS).map(|sector| u64::from(sector) << SECTOR_SHIFT)
-}
-
 #[cfg(test)]
-mod tests {
-    use RecheckLane::Named;
-    use RecheckStep::{First, IfCovered};
-
-    use super::*;
-
-    #[test]
-    fn each_sweep_checks_a_limited_number_of_marks_and_a_round_drops_all_of_removed_subscriptions() {
-        let marks = 3 * RecheckQueue::MAX_SWEPT;
-        let to_deactivate = (0..marks as u64).map(SubscriptionId).collect();
-        let mut queue = RecheckQueue { to_deactivate, ..RecheckQueue::default() };
-        let is_stored = |id: SubscriptionId| id.0.is_multiple_of(2);
-
-        queue.forget_removed(is_stored);
-        assert_eq!(queue.to_deactivate.len(), marks - RecheckQueue::MAX_SWEPT / 2);
-
-        (0..2).for_each(|_| queue.forget_removed(is_stored));
-        assert_eq!(queue.to_deactivate.len(), marks / 2);
-
-        (0..3).for_each(|_| queue.forget_removed(|_| false));
-        assert!(queue.to_deactivate.is_empty());
-    }
-
-    const BOB: &str = "bob@lab.test";
-
-    #[test]
-    fn a_deactivation_does_not_wait_behind_many_earlier_ones() {
-        let to_deactivate = (0..1_000).map(SubscriptionId).collect();
-        let mut queue = RecheckQueue { to_deactivate, ..RecheckQueue::default() };
-
-        (0..1_000).filter(|id| *id != 500).for_each(|id| queue.add(SubscriptionId(id), "many@acme.test"));
-        queue.add(SubscriptionId(500), BOB);
-
-        assert_eq!(queue.take_deactivation(Instant(0)), Some(SubscriptionId(500)));
-    }
-
-    #[test]
-    fn a_walk_asks_once_for_each_account_and_then_for_the_other_keys() {
-        let mut lab = Lab::after(Invalidated::All, 3, 2);
-
-        assert_eq!(lab.ask(usize::MAX, 0), [0, 100, 200, 1, 101, 201]);
-        assert!(lab.queue.is_empty());
-    }
-
-    #[test]
-    fn a_mark_or_a_denial_decides_the_keys_of_an_account_before_the_next_account() {
-        let marked = Authorisation { covers_tenant: true, ..Authorisation::allowed() };
-        let denied = Authorisation { decision: BillingDecision::Deny, ..Authorisation::allowed() };
-        for answer in [marked, denied] {
-            let mut lab = Lab { answer, ..Lab::after(Invalidated::All, 2, 3) };
-
-            assert_eq!(lab.ask(usize::MAX, 0), [0, 1, 2, 100, 101, 102]);
-        }
-    }
-
-    #[test]
-    fn a_key_that_the_mark_does_not_cover_waits_behind_the_accounts_without_a_pause() {
-        let mut lab = Lab::after(Invalidated::All, 2, 2);
-        let first = lab.take(0).unwrap();
-        let marked = Authorisation { covers_tenant: true, ..Authorisation::allowed() };
-        lab.queue.handle_answer(first, &marked, Instant(0));
-
-        let uncovered = lab.take(0).unwrap();
-        lab.queue.handle_answer(uncovered, &Authorisation::unavailable(), Instant(0));
-
-        assert_eq!([first.step, uncovered.step], [First, IfCovered]);
-        assert_eq!(lab.ask(usize::MAX, 0), [100, 1, 101]);
-    }
-
-    #[test]
-    fn a_second_report_about_all_accounts_lets_the_walk_go_on_until_it_has_come_round() {
-        let mut lab = Lab::after(Invalidated::All, 4, 1);
-        assert_eq!(lab.ask(2, 0), [0, 100]);
-
-        lab.queue.report(&Invalidated::All, Instant(0));
-
-        assert_eq!(lab.ask(usize::MAX, 0), [200, 300, 0, 100]);
-    }
-
-    #[test]
-    fn a_walk_that_never_ends_reaches_every_key() {
-        let mut lab = Lab::after(Invalidated::All, 4, 3);
-        let mut asked = BTreeSet::new();
-
-        for _ in 0..40 {
-            lab.queue.report(&Invalidated::All, Instant(0));
-            asked.extend(lab.ask(1, 0));
-        }
-
-        assert_eq!(asked.len(), 12);
-    }
-
-    #[test]
-    fn a_walk_after_a_short_gap_takes_ten_minutes() {
-        let mut lab = Lab::after(Invalidated::Gap, 200, 2);
-
-        let minutes: Vec<_> = (1..=12).map(|minute| lab.ask(usize::MAX, minute * 60_000).len()).collect();
-
-        assert_eq!(minutes, [40, 40, 40, 40, 40, 40, 40, 40, 40, 40, 0, 0]);
-    }
-
-    #[test]
-    fn another_gap_neither_restarts_nor_speeds_up_a_slow_walk() {
-        let mut lab = Lab::after(Invalidated::Gap, 4, 1);
-        assert_eq!(lab.ask(usize::MAX, 300_000), [0, 100]);
-
-        lab.queue.report(&Invalidated::Gap, Instant(300_000));
-
-        let later = [300_000, 600_000, 900_000, 2_000_000].map(|now| lab.ask(usize::MAX, now));
-        assert_eq!(later, [vec![], vec![200, 300], vec![0, 100], vec![]]);
-    }
-
-    #[test]
-    fn each_named_account_is_asked_about_before_the_other_keys() {
-        let mut queue = RecheckQueue::default();
-        queue.add_account(Named, 1, [10, 11].map(SubscriptionId).into_iter());
-        queue.add_account(Named, 2, [20, 21].map(SubscriptionId).into_iter());
-
-        let ids: Vec<_> = std::iter::from_fn(|| take_named(&mut queue, 0)).map(|turn| turn.id.0).collect();
-
-        assert_eq!(ids, [10, 20, 11, 21]);
-    }
-
-    #[test]
-    fn nothing_is_due_while_billing_does_not_answer_unless_it_reports_a_change() {
-        let mut queue = RecheckQueue::default();
-        queue.add(SubscriptionId(1), BOB);
-        let fail = |queue: &mut RecheckQueue, now| {
-            let turn = take_named(queue, now).expect("the key is due");
-            queue.handle_answer(turn, &Authorisation::unavailable(), Instant(now));
-        };
-
-        fail(&mut queue, 0);
-        assert_eq!(take_named(&mut queue, 1_999), None);
-        fail(&mut queue, 2_000);
-        queue.report(&reported("carol@lab.test"), Instant(2_001));
-        fail(&mut queue, 2_001);
-    }
-
-    #[test]
-    fn a_key_that_always_fails_does_not_keep_the_others_waiting() {
-        let mut queue = RecheckQueue::default();
-        (1..=2).for_each(|n| queue.add(SubscriptionId(n), BOB));
-
-        let failing = take_named(&mut queue, 0).unwrap();
-        queue.handle_answer(failing, &Authorisation::unavailable(), Instant(0));
-
-        assert_eq!([failing.id.0, take_named(&mut queue, 2_000).unwrap().id.0], [1, 2]);
-    }
-
-    #[test]
-    fn a_request_sent_before_its_account_was_reported_is_outdated() {
-        let mut queue = RecheckQueue::default();
-        let before = queue.count();
-        queue.report(&reported(BOB), Instant(0));
-        let after = queue.count();
-
-        assert!(queue.was_reported_since(BOB, before));
-        assert!(!queue.was_reported_since(BOB, after));
-        assert!(!queue.was_reported_since("carol@lab.test", before));
-    }
-
-    #[test]
-    fn a_walk_has_the_sectors_left_that_it_has_not_passed_since_the_last_report() {
-        let left = |walk: Walk| walk.samples().map(sector_of).fold(0, BitOr::bitor);
-        let mut walk = Walk::new(None);
-        walk.extend();
-        walk.advance(&|_| Some(3 << SECTOR_SHIFT), Instant(0));
-        assert_eq!(left(walk), !0b111);
-
-        walk.extend();
-        assert_eq!(left(walk), u64::MAX);
-
-        walk.advance(&|from| (from == 0).then_some(1 << SECTOR_SHIFT), Instant(0));
-        assert_eq!(left(walk), 0b1110);
-    }
-
-    #[test]
-    fn a_report_has_effect_for_a_minute_and_too_many_accounts_count_as_all() {
-        let mut queue = RecheckQueue::default();
-        queue.report(&reported(BOB), Instant(0));
-        queue.schedule(SubscriptionId(1), BOB, "ann@lab.test", Instant(60_000));
-        assert_eq!(queue.named.waiting().count(), 0);
-        queue.schedule(SubscriptionId(1), BOB, "ann@lab.test", Instant(59_999));
-        queue.schedule(SubscriptionId(2), "ann@lab.test", BOB, Instant(59_999));
-        assert_eq!(queue.named.waiting().count(), 2);
-
-        let many = (0..=RecheckQueue::ACCOUNTS).map(|n| PresentityKey::restored(&format!("u{n}@lab.test")));
-        queue.report(&Invalidated::Accounts(many.collect()), Instant(60_000));
-
-        queue.schedule(SubscriptionId(3), "carol@lab.test", "ann@lab.test", Instant(60_001));
-        assert_eq!((queue.named.waiting().count(), queue.walked.waiting().count()), (2, 1));
-        assert!(queue.reported.len() <= RecheckQueue::ACCOUNTS);
-    }
-
-    /// Accounts with evenly spread hashes. The keys of the account n have the ids from 100 n on.
-    struct Lab {
-        queue: RecheckQueue,
-        accounts: BTreeMap<u64, std::ops::Range<u64>>,
-        answer: Authorisation,
-    }
-
-    impl Lab {
-        fn after(report: Invalidated, accounts: u64, keys: u64) -> Lab {
-            let distance = u64::MAX / accounts;
-            let accounts = (0..accounts).map(|n| (n * distance + distance / 2, n * 100..n * 100 + keys));
-            let mut queue = RecheckQueue::default();
-            queue.report(&report, Instant(0));
-            Lab { queue, accounts: accounts.collect(), answer: Authorisation::allowed() }
-        }
-
-        fn take(&mut self, now: u64) -> Option<RecheckTurn> {
-            loop {
-                let next_account = |from| self.accounts.range(from..).next().map(|(hash, _)| *hash);
-                match self.queue.take_due(RecheckLane::Walk, next_account, Instant(now))? {
-                    DueRecheck::Subscription(turn) => return Some(turn),
-                    DueRecheck::Account(hash) => {
-                        let ids = self.accounts[&hash].clone().map(SubscriptionId);
-                        self.queue.add_account(RecheckLane::Walk, hash, ids);
-                    }
-                }
-            }
-        }
-
-        /// Answers at most `max` questions, and returns their subscriptions.
-        fn ask(&mut self, max: usize, now: u64) -> Vec<u64> {
-            let answer_next = || {
-                let turn = self.take(now)?;
-                self.queue.handle_answer(turn, &self.answer, Instant(now));
-                Some(turn.id.0)
-            };
-            std::iter::from_fn(answer_next).take(max).collect()
-        }
-    }
-
-    fn take_named(queue: &mut RecheckQueue, now: u64) -> Option<RecheckTurn> {
-        match queue.take_due(Named, |_| None, Instant(now))? {
-            DueRecheck::Subscription(turn) => Some(turn),
-            DueRecheck::Account(_) => panic!("only the walk reaches accounts"),
-        }
-    }
-
-    fn reported(account: &str) -> Invalidated {
-        Invalidated::Accounts(vec![PresentityKey::restored(account)])
-    }
-}
+mod tests;
