@@ -98,6 +98,8 @@ pub struct FollowerSample {
     pub can_propose: bool,
     /// The follower's commit time is much longer than that of this leader.
     pub is_much_slower: bool,
+    /// The follower's consumer is far behind the log, as after a start.
+    pub has_backlog: bool,
 }
 
 /// How a member does at one tick.
@@ -124,6 +126,7 @@ struct MemberHistory {
     hold_down: u32,
     /// The ticks since the member has lost its duty; `None` while it has the duty.
     lost_for: Option<u32>,
+    has_backlog: bool,
 }
 
 impl MemberProgress {
@@ -152,6 +155,7 @@ impl MemberProgress {
         for (node, follower) in &sample.followers {
             let history = self.followers.entry(*node).or_default();
             history.follow_restart(follower.incarnation);
+            history.has_backlog = follower.has_backlog;
             let was_held_down = history.lost_for.is_some();
             history.record(follower_pace(follower, earlier, sample, &role.voters));
             if history.lost_for.is_some() != was_held_down {
@@ -217,8 +221,10 @@ impl MemberHistory {
         if self.calm_ticks >= FORGOTTEN_AFTER {
             self.hold_down = 0;
         }
+        // The takeover ends with the hold-down, so the lamps that the member still owns would wait for its backlog.
+        let hold_down = if self.has_backlog { MAX_HOLD_DOWN } else { self.hold_down };
         match self.lost_for {
-            Some(_) if self.calm_ticks >= self.hold_down => self.lost_for = None,
+            Some(_) if self.calm_ticks >= hold_down => self.lost_for = None,
             Some(ticks) => self.lost_for = Some(ticks.wrapping_add(1)),
             None if self.lateness == MAX_LATENESS => {
                 self.lost_for = Some(0);
@@ -319,6 +325,31 @@ mod tests {
 
         assert!(group.progress.is_held_down(TESTED));
         assert!(!group.progress.is_held_down(HEALTHY));
+    }
+
+    #[test]
+    fn a_backlog_of_the_consumer_prolongs_a_hold_down_and_begins_none() {
+        let has_backlog = |sample: &mut ProgressSample| tested(sample).has_backlog = true;
+        let mut group = TestedGroup::new();
+        group.run(1_000, has_backlog);
+        assert!(!group.progress.is_held_down(TESTED));
+
+        group.run(20, lacks_records);
+        group.run(MAX_HOLD_DOWN / 2, has_backlog);
+        assert!(group.progress.is_held_down(TESTED));
+
+        group.run(1, keeps_up);
+        assert!(!group.progress.is_held_down(TESTED));
+    }
+
+    #[test]
+    fn a_lasting_backlog_ends_the_hold_down_at_its_limit() {
+        let mut group = TestedGroup::new();
+        group.run(20, lacks_records);
+
+        group.run(2 * MAX_HOLD_DOWN, |sample| tested(sample).has_backlog = true);
+
+        assert!(!group.progress.is_held_down(TESTED));
     }
 
     #[test]
@@ -550,6 +581,7 @@ mod tests {
                     is_silent: false,
                     can_propose: true,
                     is_much_slower: false,
+                    has_backlog: false,
                 };
                 let followers = [(HEALTHY, follower), (TESTED, follower)].into();
                 let mut sample = ProgressSample { log: self.log, leader: MemberPace::Timely, followers };

@@ -118,6 +118,7 @@ impl RaftGroup {
             is_silent: lacks_answers && !is_slow(speeds.sync(node)),
             can_propose: speeds.link(node, self.node()) <= lease,
             is_much_slower: is_slow(speeds.commit_time(node, voters)),
+            has_backlog: speeds.has_backlog(node),
         }
     }
 

@@ -50,6 +50,7 @@ impl Log {
                 is_silent: now - heard_at >= LEASE && !is_slow(speeds.sync(node_id(node))),
                 can_propose: speeds.link(node_id(node), node_id(leader)) <= Duration::from_millis(LEASE),
                 is_much_slower: is_slow(speeds.commit_time(node_id(node), &voters)),
+                has_backlog: false,
             };
             followers.insert(node_id(node), sample);
         }
