@@ -7,7 +7,6 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use proto::v1::FollowDomainsRequest;
@@ -348,9 +347,9 @@ fn ruled_domains(config: &DispatcherConfig) -> Vec<String> {
 /// Receives at the UDP port of a public listener, if it has one.
 async fn receive_datagrams(listener: usize, receiver: Arc<Receiver>) {
     let Some(port) = &receiver.ports[listener] else { return };
-    let take = |bytes: Bytes, remote| {
+    let take = |datagram: &[u8], remote, waited| {
         let flow = Flow { transport: Transport::Udp, listener, remote, connection: 0 };
-        receiver.receive_from_phone(bytes.into(), &flow);
+        receiver.receive_datagram(datagram, &flow, waited);
     };
     port.receive(receiver.config.limits.batch, || receiver.batch(), take).await;
 }

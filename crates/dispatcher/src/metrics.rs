@@ -181,6 +181,7 @@ impl Metrics {
             DropReason::Draining => "draining",
             DropReason::Late => "late",
             DropReason::NoUpstream => "no_upstream",
+            DropReason::Overload => "overload",
         };
         counter!(DROPPED, "reason" => reason).increment(1);
     }

@@ -79,6 +79,8 @@ pub struct Receiver {
 const ROUNDS: usize = 20;
 /// Flows that are always handled in one round.
 const FEW: usize = 16;
+/// A datagram that has waited this long in its socket is late. A call passes the socket twice, and is retransmitted after 500 ms.
+const LATE: Duration = Duration::from_millis(100);
 
 /// Collects datagrams, so that many share one system call; dropping it sends them.
 pub struct Batch<'a>(&'a [Option<UdpPort>]);
@@ -97,6 +99,15 @@ impl Receiver {
     /// Converts to the clock of the runtime.
     pub fn at(&self, instant: Instant) -> tokio::time::Instant {
         self.started + Duration::from_millis(instant.0)
+    }
+
+    /// Handles a datagram that has `waited` in the socket of a public listener.
+    pub fn receive_datagram(&self, datagram: &[u8], flow: &Flow, waited: Duration) {
+        if waited >= LATE && self.with_proxy(|proxy, now, _| proxy.sheds_late_datagram(datagram, now)) {
+            self.metrics.from_phones.increment(1);
+            return self.metrics.dropped(DropReason::Overload);
+        }
+        self.receive_from_phone(Bytes::copy_from_slice(datagram).into(), flow);
     }
 
     /// Handles a message that a public listener received. Returns whether it was SIP.

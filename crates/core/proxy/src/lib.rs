@@ -33,6 +33,7 @@ pub mod readiness;
 pub mod refusal;
 mod registrations;
 mod settings;
+mod shedding;
 pub mod throttle;
 pub mod upstream;
 mod vouching;

@@ -172,6 +172,8 @@ pub enum DropReason {
     Late,
     /// The DNS has named no server of the upstream, or the upstreams are not known yet.
     NoUpstream,
+    /// See [`crate::Proxy::sheds_late_datagram`].
+    Overload,
 }
 
 /// A queue or table with a limit, mostly in bytes.

@@ -36,8 +36,8 @@ mod pending_request;
 mod response_time;
 
 use answered::Answered;
-pub use burst_queue::{BurstMethod, BurstRequest};
-use burst_queue::{BurstQueue, TurnEnd};
+pub use burst_queue::{BurstMethod, BurstRequest, DomainHash};
+use burst_queue::{BurstQueue, MAX_TURNS, TurnEnd};
 use pending_request::PendingRequest;
 pub use pending_request::Relayed;
 use response_time::ResponseTime;
@@ -154,7 +154,7 @@ impl PendingRequests {
 
     /// Sends the requests whose turn has come.
     pub fn send_queued(&mut self, healths: &ManagerHealths, now: Instant) {
-        while let Some((key, domain)) = self.queue.pop() {
+        while let Some((key, domain)) = self.queue.pop(now) {
             // The late response to an earlier copy may have ended the request.
             let Some(entry) = self.entries.get_mut(&key).filter(|entry| entry.is_queued) else { continue };
             entry.is_queued = false;
@@ -163,6 +163,16 @@ impl PendingRequests {
             self.queue.begin_turn(key, domain);
             self.advance(key, healths, now);
         }
+    }
+
+    /// Holds the bursts back for a moment, because the dispatcher lacks the CPU time for their responses and NOTIFYs.
+    pub fn hold_bursts(&mut self, now: Instant) {
+        self.queue.hold(now);
+    }
+
+    /// Returns whether more requests of a domain wait than the managers take at a time. A further request would only wait too.
+    pub fn has_long_queue(&self, domain: DomainHash) -> bool {
+        self.queue.len_of(domain) > MAX_TURNS
     }
 
     /// Returns the number of requests that wait for their turn.

@@ -25,6 +25,7 @@ use crate::presence_side::{PresenceSide, SenderAuthentication, is_keep_alive};
 use crate::readiness::HandOver;
 use crate::refusal::ProxyRefusal;
 use crate::settings::ProxySettings;
+use crate::shedding::domain_of_subscribe;
 use crate::throttle::{Admission, Excess, ThrottledSource};
 
 mod control;
@@ -61,6 +62,14 @@ impl Proxy {
     ) -> Proxy {
         let pbxs = PbxSide::new(&settings, &local, secret, probe_key);
         Proxy { presence: PresenceSide::new(settings, local, secret, probe_key), pbxs, hand_over: None }
+    }
+
+    /// Records that a datagram has waited long in its socket. Returns whether the caller must drop it unread, as a SUBSCRIBE of a domain
+    /// with a long queue. Its sender retransmits it, and most such datagrams are retransmissions already.
+    pub fn sheds_late_datagram(&mut self, datagram: &[u8], now: Instant) -> bool {
+        let pending = &mut self.presence.pending;
+        pending.hold_bursts(now);
+        domain_of_subscribe(datagram).is_some_and(|domain| pending.has_long_queue(domain))
     }
 
     /// Handles a message from a phone or the upstream, received by a public listener.

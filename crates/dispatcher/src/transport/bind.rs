@@ -102,6 +102,8 @@ fn udp_port(
     let _ = socket.set_recv_buffer_size(limits.udp_receive_buffer);
     // Without this option the kernel's default applies.
     let _ = datagrams::allow_fragments(&socket, address.is_ipv6());
+    // Without the times no datagram counts as late.
+    let _ = datagrams::report_arrival_times(&socket);
     let mut sources = None;
     if address.ip().is_unspecified() {
         datagrams::report_local_addresses(&socket, address.is_ipv6())?;

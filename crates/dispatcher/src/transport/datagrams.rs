@@ -5,6 +5,7 @@
 use std::io::{self, IoSlice, IoSliceMut};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::fd::{AsFd, AsRawFd};
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use nix::sys::socket::{
@@ -52,6 +53,20 @@ pub fn report_local_addresses(socket: &impl AsFd, is_ipv6: bool) -> io::Result<(
     Ok(())
 }
 
+/// Makes the kernel report when each datagram has arrived.
+pub fn report_arrival_times(socket: &impl AsFd) -> io::Result<()> {
+    Ok(setsockopt(socket, sockopt::ReceiveTimestampns, &true)?)
+}
+
+/// What the kernel reports about a received datagram.
+#[derive(Default)]
+pub struct Arrival {
+    /// Needs [`report_local_addresses`].
+    pub local: Option<IpAddr>,
+    /// The time in the socket; zero without [`report_arrival_times`]. A step of the clock falsifies it for the datagrams that wait then.
+    pub waited: Duration,
+}
+
 /// A datagram to send.
 pub struct Datagram {
     pub bytes: Bytes,
@@ -65,7 +80,6 @@ pub struct Buffers {
     bytes: Vec<u8>,
     /// How many buffers the next call gets. Each needs 200 bytes of headers, so the number shrinks while few datagrams arrive at once.
     offered: usize,
-    has_local_addresses: bool,
 }
 
 /// Size of a buffer in bytes; no datagram is larger.
@@ -73,18 +87,16 @@ const LARGEST: usize = 65_536;
 
 impl Buffers {
     /// Allocates at least one buffer. The kernel provides the memory only when it is written.
-    /// With `has_local_addresses` there is room for the addresses of [`report_local_addresses`].
-    pub fn new(datagrams: usize, has_local_addresses: bool) -> Buffers {
-        Buffers { bytes: vec![0; LARGEST * datagrams.max(1)], offered: usize::MAX, has_local_addresses }
+    pub fn new(datagrams: usize) -> Buffers {
+        Buffers { bytes: vec![0; LARGEST * datagrams.max(1)], offered: usize::MAX }
     }
 }
 
-/// Passes received datagrams to `take`, at most one per buffer, with the sender and any reported local address. Returns `WouldBlock` if the
-/// socket is empty.
+/// Passes received datagrams to `take`, at most one per buffer, with their senders. Returns `WouldBlock` if the socket is empty.
 pub fn receive(
     socket: &UdpSocket,
     buffers: &mut Buffers,
-    mut take: impl FnMut(&[u8], SocketAddr, Option<IpAddr>),
+    mut take: impl FnMut(&[u8], SocketAddr, Arrival),
 ) -> io::Result<()> {
     socket.try_io(Interest::READABLE, || {
         let mut slices: Vec<_> = buffers
@@ -95,14 +107,15 @@ pub fn receive(
             .collect();
         let all = slices.len();
         // The report of IPv6 is the larger one.
-        let control = buffers.has_local_addresses.then(|| cmsg_space!(libc::in6_pktinfo));
+        let control = Some(cmsg_space!(libc::timespec, libc::in6_pktinfo));
         let mut headers = MultiHeaders::<SockaddrStorage>::preallocate(all, control);
         let received =
             recvmmsg(socket.as_raw_fd(), &mut headers, slices.iter_mut(), MsgFlags::MSG_DONTWAIT, None)?;
+        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         let mut count = 0;
         for datagram in received {
             if let Some(from) = datagram.address.and_then(address) {
-                take(datagram.iovs().next().unwrap_or_default(), from, local_address(&datagram));
+                take(datagram.iovs().next().unwrap_or_default(), from, arrival(&datagram, now));
             }
             count += 1;
         }
@@ -151,15 +164,21 @@ pub fn send<'a>(socket: &UdpSocket, datagrams: impl Iterator<Item = &'a Datagram
     })
 }
 
-fn local_address(datagram: &RecvMsg<'_, '_, SockaddrStorage>) -> Option<IpAddr> {
-    datagram.cmsgs().ok()?.find_map(|control| match control {
-        // Unlike `ipi_addr`, this is an address of this host for a broadcast too.
-        ControlMessageOwned::Ipv4PacketInfo(info) => {
-            Some(Ipv4Addr::from_bits(u32::from_be(info.ipi_spec_dst.s_addr)).into())
+/// `now` is the time since 1970.
+fn arrival(datagram: &RecvMsg<'_, '_, SockaddrStorage>, now: Duration) -> Arrival {
+    let mut arrival = Arrival::default();
+    for control in datagram.cmsgs().into_iter().flatten() {
+        match control {
+            // Unlike `ipi_addr`, this is an address of this host for a broadcast too.
+            ControlMessageOwned::Ipv4PacketInfo(info) => {
+                arrival.local = Some(Ipv4Addr::from_bits(u32::from_be(info.ipi_spec_dst.s_addr)).into());
+            }
+            ControlMessageOwned::Ipv6PacketInfo(info) => arrival.local = Some(info.ipi6_addr.s6_addr.into()),
+            ControlMessageOwned::ScmTimestampns(time) => arrival.waited = now.saturating_sub(time.into()),
+            _ => {}
         }
-        ControlMessageOwned::Ipv6PacketInfo(info) => Some(info.ipi6_addr.s6_addr.into()),
-        _ => None,
-    })
+    }
+    arrival
 }
 
 fn address(from: SockaddrStorage) -> Option<SocketAddr> {
@@ -207,9 +226,31 @@ mod tests {
 
             socket.readable().await.unwrap();
             let mut received = Vec::new();
-            let mut buffers = Buffers::new(1, true);
-            receive(&socket, &mut buffers, |_, from, local| received.push((from.ip(), local))).unwrap();
+            let mut buffers = Buffers::new(1);
+            receive(&socket, &mut buffers, |_, from, arrival| received.push((from.ip(), arrival.local)))
+                .unwrap();
             assert_eq!(received, [(source, Some(local))]);
         }
+    }
+
+    #[tokio::test]
+    async fn a_datagram_is_received_with_the_time_for_which_it_has_waited() {
+        let pause = Duration::from_millis(20);
+        let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        report_local_addresses(&socket, false).unwrap();
+        report_arrival_times(&socket).unwrap();
+        let began = std::time::Instant::now();
+
+        // The kernel begins to record the times a moment after the option is set.
+        let mut waited = Duration::ZERO;
+        while waited < pause / 2 {
+            assert!(began.elapsed() < 500 * pause, "no datagram has a time");
+            socket.send_to(b"1", socket.local_addr().unwrap()).await.unwrap();
+            socket.readable().await.unwrap();
+            tokio::time::sleep(pause).await;
+            let _ = receive(&socket, &mut Buffers::new(2), |_, _, arrival| waited = arrival.waited);
+        }
+
+        assert!(waited <= began.elapsed(), "{waited:?}");
     }
 }

@@ -123,15 +123,15 @@ impl UdpPort {
         datagrams::send(&self.socket, datagrams.iter().take(AT_ONCE))
     }
 
-    /// Passes every datagram to `take`; runs without end. One call reads a `batch` of datagrams. The value that
-    /// `begin` returns is held during a batch.
+    /// Passes every datagram to `take`, with the time for which it has waited; runs without end. One call reads a `batch` of datagrams.
+    /// The value that `begin` returns is held during a batch.
     pub async fn receive<B>(
         &self,
         batch: usize,
         begin: impl Fn() -> B,
-        mut take: impl FnMut(Bytes, SocketAddr),
+        mut take: impl FnMut(&[u8], SocketAddr, Duration),
     ) {
-        let mut buffers = Buffers::new(batch, self.sources.is_some());
+        let mut buffers = Buffers::new(batch);
         let mut worked = Duration::ZERO;
         loop {
             if std::future::poll_fn(|cx| self.socket.poll_recv_ready(cx)).await.is_err() {
@@ -140,12 +140,12 @@ impl UdpPort {
             let began = Instant::now();
             let mut guard = None;
             // The socket is empty, or reports the ICMP error of an earlier datagram and remains usable.
-            let received = datagrams::receive(&self.socket, &mut buffers, |bytes, from, local| {
-                if let Some((sources, local)) = self.sources.as_ref().zip(local) {
+            let received = datagrams::receive(&self.socket, &mut buffers, |bytes, from, arrival| {
+                if let Some((sources, local)) = self.sources.as_ref().zip(arrival.local) {
                     sources.lock().record(bytes, from, local);
                 }
                 guard.get_or_insert_with(&begin);
-                take(Bytes::copy_from_slice(bytes), from);
+                take(bytes, from, arrival.waited);
             });
             drop(guard);
             // An empty socket makes this task wait anyway, and a yield costs a system call.
@@ -240,7 +240,7 @@ mod tests {
             }
 
             let (received, mut all) = tokio::sync::mpsc::unbounded_channel();
-            let take = |bytes: Bytes, from| received.send((bytes, from)).unwrap();
+            let take = |bytes: &[u8], from, _| received.send((bytes.to_vec(), from)).unwrap();
             let both = async { [all.recv().await, all.recv().await] };
             let got = tokio::select! {
                 () = port.receive(8, || (), take) => unreachable!(),
@@ -259,11 +259,11 @@ mod tests {
         phone.send_to(b"1", here).await.unwrap();
 
         let (received, mut all) = tokio::sync::mpsc::unbounded_channel();
-        let take = |bytes: Bytes, _| {
-            if bytes == "1" {
+        let take = |bytes: &[u8], _, _| {
+            if bytes == b"1" {
                 phone.try_send_to(b"2", here).unwrap();
             }
-            received.send(bytes).unwrap();
+            received.send(bytes.to_vec()).unwrap();
         };
         let both = async { [all.recv().await, all.recv().await] };
         let got = tokio::select! {

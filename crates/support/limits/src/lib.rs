@@ -203,6 +203,16 @@ impl DomainTurns {
     ///
     /// A single domain gets `max_of_domain` turns, and all domains together a third more.
     pub fn next<Queue>(&mut self, waiting: &BTreeMap<u64, Queue>, max_of_domain: usize) -> Option<u64> {
+        self.next_below(waiting, max_of_domain, usize::MAX)
+    }
+
+    /// As [`Self::next`], but passes over the domains that have `max_open` turns.
+    pub fn next_below<Queue>(
+        &mut self,
+        waiting: &BTreeMap<u64, Queue>,
+        max_of_domain: usize,
+        max_open: usize,
+    ) -> Option<u64> {
         let free = (max_of_domain * 4 / 3).saturating_sub(self.open);
         // Without this return, each call would read all waiting domains.
         if free == 0 {
@@ -210,7 +220,8 @@ impl DomainTurns {
         }
         let later = waiting.range((Bound::Excluded(self.last_domain), Bound::Unbounded));
         let mut domains = later.chain(waiting.range(..=self.last_domain)).map(|(domain, _)| *domain);
-        self.last_domain = domains.find(|domain| is_below_share(self.open_of(*domain), free))?;
+        let may_begin = |open| open < max_open && is_below_share(open, free);
+        self.last_domain = domains.find(|domain| may_begin(self.open_of(*domain)))?;
         Some(self.last_domain)
     }
 

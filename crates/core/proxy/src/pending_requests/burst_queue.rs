@@ -40,6 +40,7 @@ pub(super) struct BurstQueue {
     earned_parts: usize,
     /// [`Self::slow_down`] was called during this burst.
     is_slowed: bool,
+    held_until: Instant,
     /// The requests that have a turn. A turn ends with the request or with its first time-out, so a silent manager or group cannot stop the
     /// queue. A request that waits for billing does not time out, so its domain moves at the pace of billing.
     turn_holders: BTreeMap<Key, DomainHash>,
@@ -98,6 +99,8 @@ pub(super) const MAX_TURNS: usize = 512;
 /// The responses that add a turn after [`BurstQueue::slow_down`]. The turns then double in about 20 round trips, which outlasts a takeover.
 const RESPONSES_PER_TURN: usize = 32;
 const MAX_PARTS: usize = (MAX_TURNS - MIN_TURNS) * RESPONSES_PER_TURN;
+/// Longer than the pause between two reads of a busy socket.
+pub(super) const HOLD: Duration = Duration::from_millis(100);
 /// The sender gives up after 32 s (RFC 3261, Timer F), and must get its 503 before that.
 pub(super) const MAX_WAIT: Duration = timeouts::below(Duration::from_secs(28), TRANSACTION_LIFETIME);
 
@@ -119,8 +122,10 @@ impl BurstQueue {
     }
 
     /// Removes the next request, if its domain may begin a turn.
-    pub fn pop(&mut self) -> Option<(Key, DomainHash)> {
-        let domain = self.turns.next(&self.domains, MIN_TURNS + self.earned_parts / RESPONSES_PER_TURN)?;
+    pub fn pop(&mut self, now: Instant) -> Option<(Key, DomainHash)> {
+        let turns = MIN_TURNS + self.earned_parts / RESPONSES_PER_TURN;
+        let max_open = if now < self.held_until { MIN_TURNS } else { usize::MAX };
+        let domain = self.turns.next_below(&self.domains, turns, max_open)?;
         let arrival = self.domains.get_mut(&domain)?.take_turn()?;
         Some((self.remove(arrival)?, domain))
     }
@@ -164,6 +169,11 @@ impl BurstQueue {
     pub fn slow_down(&mut self) {
         self.earned_parts = 0;
         self.is_slowed = !self.is_quiet();
+    }
+
+    /// Lets no domain exceed its first turns for [`HOLD`]. The earned turns stay, so the other domains find free turns at once.
+    pub fn hold(&mut self, now: Instant) {
+        self.held_until = now + HOLD;
     }
 
     #[cfg(test)]

@@ -1,4 +1,4 @@
-use super::burst_queue::{MAX_TURNS, MAX_WAIT, MIN_TURNS};
+use super::burst_queue::{HOLD, MAX_WAIT, MIN_TURNS};
 use super::*;
 use crate::branch::{self, InnerBranch};
 use crate::local_addresses::Flow;
@@ -798,6 +798,34 @@ fn a_request_that_has_waited_long_for_billing_gets_its_503_before_its_sender_giv
 
 fn new_key(domain: u64, site: u8, credentials: HasCredentials) -> RequestPriority {
     in_turn(BurstMethod::Subscribe, domain, site, credentials)
+}
+
+#[test]
+fn a_held_burst_gets_only_its_first_turns_and_then_all_that_it_has_earned() {
+    let mut pending = with_queue(2 * MAX_TURNS);
+    pending.hold_bursts(START);
+
+    for number in 0..MAX_TURNS {
+        pending.answered(Key(number as u128), START);
+        pending.send_queued(&all(Live), START);
+    }
+    assert_eq!(pending.len() - pending.queued(), MIN_TURNS);
+
+    pending.send_queued(&all(Live), START + HOLD);
+    assert_eq!(pending.len() - pending.queued(), MAX_TURNS);
+}
+
+#[test]
+fn a_held_burst_with_a_long_queue_does_not_concern_another_domain() {
+    let mut pending = with_queue(MAX_TURNS + 1);
+    let key = Key(u128::MAX);
+    pending.hold_bursts(START);
+
+    pending.admit(key, request(), order(), new_key(2, 1, HasCredentials::Absent), &all(Live), START).unwrap();
+    pending.send_queued(&all(Live), START);
+
+    assert!(!pending.is_queued(key));
+    assert_eq!([1, 2].map(|domain| pending.has_long_queue(domain)), [true, false]);
 }
 
 fn in_turn(method: BurstMethod, domain: u64, site: u8, credentials: HasCredentials) -> RequestPriority {
