@@ -58,6 +58,8 @@ POWER_SECONDS = 10
 RESTART_EVERY_SECONDS = 24 * 3600
 # In seconds, for an event or a step of the preparation.
 MAX_WAIT = 180
+# The servers get half the weight of the phones. Phones that lacked CPU time would count their own delays as those of the servers.
+SERVER_NICENESS = 3
 # What each phone does. One phone in a hundred also publishes each minute, because an entity-tag shows the loss of every single write.
 HABITS = [
     *(f"--lamps={KEYS}", "--list-percent=50", "--expires=3600", "--register-every=1800", "--subscribe-every=1800", "--refresh-together"),
@@ -95,10 +97,10 @@ def progress(text: str) -> None:
     print(time.strftime("%H:%M:%S"), text, file=sys.stderr, flush=True)
 
 
-def share_priority(pid: int) -> None:
-    """Gives a process's session the priority of this script. Linux shares the CPU between sessions first, so `nice` alone does nothing."""
+def share_priority(pid: int, niceness: int = SERVER_NICENESS) -> None:
+    """Sets the priority of a process's session, relative to this script. Linux shares the CPU between sessions first."""
     with contextlib.suppress(OSError):
-        Path(f"/proc/{pid}/autogroup").write_text(str(os.nice(0)))
+        Path(f"/proc/{pid}/autogroup").write_text(str(min(os.nice(0) + niceness, 19)))
 
 
 def usage_of(pid: int) -> dict[str, float] | None:
@@ -223,7 +225,7 @@ class Provider:
         command += ["--tenant-sizes=" + ",".join(str(len(users)) for users in self.users)]
         pipe = subprocess.PIPE
         self.generator = await asyncio.create_subprocess_exec(*command, stdin=pipe, stdout=pipe, limit=1 << 20, start_new_session=True)
-        share_priority(self.generator.pid)
+        share_priority(self.generator.pid, niceness=0)
 
     async def phase(self, name: str, title: str, event: Callable[[], Awaitable[str | None]], pause: float) -> None:
         """Plays an event and a pause of some minutes. A failure ends the day, because later events would only measure its effects."""

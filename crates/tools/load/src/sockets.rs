@@ -24,6 +24,7 @@ use socket2::SockRef;
 use crate::phones::Flow;
 
 pub struct Sockets {
+    /// Those of the phones, and then those of a PBX.
     sockets: Vec<Socket>,
     /// The flows of the phones; a PBX's socket has no fixed peer, so it has none.
     flows: Vec<Flow>,
@@ -184,26 +185,33 @@ impl Sockets {
                 interrupts().thread_unblock()?;
                 continue;
             }
-            let index = event.data() as usize;
-            match &mut self.sockets[index] {
-                Socket::Tcp(connection) => connection.read(&mut self.buffer, &mut take)?,
-                Socket::Udp { socket, local } => {
-                    for _ in 0..MAX_BURST {
-                        let Ok((length, local, remote)) = receive_datagram(socket, *local, &mut self.buffer)
-                        else {
-                            break;
-                        };
-                        let datagram = &self.buffer[..length];
-                        let is_keep_alive = datagram.iter().all(|byte| matches!(byte, 0 | b'\r' | b'\n'));
-                        if !is_keep_alive {
-                            let flow = Flow { socket: index, transport: Transport::Udp, local, remote };
-                            take(
-                                Message::parse(Bytes::copy_from_slice(datagram), &MessageLimits::default()),
-                                flow,
-                            );
-                        }
-                    }
-                }
+            self.read(event.data() as usize, &mut take)?;
+        }
+        // Epoll returns the ready sockets in turns. A PBX has the traffic of all phones, and would get one turn among thousands.
+        if ready == events.len() {
+            (self.flows.len()..self.sockets.len()).try_for_each(|pbx| self.read(pbx, &mut take))?;
+        }
+        Ok(())
+    }
+
+    fn read(
+        &mut self,
+        index: usize,
+        take: &mut impl FnMut(Result<Message, NotSip>, Flow),
+    ) -> anyhow::Result<()> {
+        let (socket, bound) = match &mut self.sockets[index] {
+            Socket::Tcp(connection) => return connection.read(&mut self.buffer, take),
+            Socket::Udp { socket, local } => (socket, *local),
+        };
+        for _ in 0..MAX_BURST {
+            let Ok((length, local, remote)) = receive_datagram(socket, bound, &mut self.buffer) else {
+                break;
+            };
+            let datagram = &self.buffer[..length];
+            let is_keep_alive = datagram.iter().all(|byte| matches!(byte, 0 | b'\r' | b'\n'));
+            if !is_keep_alive {
+                let flow = Flow { socket: index, transport: Transport::Udp, local, remote };
+                take(Message::parse(Bytes::copy_from_slice(datagram), &MessageLimits::default()), flow);
             }
         }
         Ok(())
